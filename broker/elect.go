@@ -50,9 +50,9 @@ func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []er
 	return errs
 }
 
-// ElectUnclean gives each leaderless partition to the live replica with the most complete log, and keeps the leader
+// electUnclean gives each leaderless partition to the live replica with the most complete log, and keeps the leader
 // of a disputed one. For each partition it returns an error, or a sentence on what may have been lost.
-func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losses []string, errs []error) {
+func (b *Broker) electUnclean(ctx context.Context, names []PartitionName) (losses []string, errs []error) {
 	image := b.Image()
 	losses, errs = make([]string, len(names)), make([]error, len(names))
 	survivors, silent := b.survey(ctx, image, slices.DeleteFunc(slices.Clone(names), func(name PartitionName) bool {
@@ -242,7 +242,7 @@ func (b *Broker) electUncleanWhereEnabled() {
 	for ; b.closing.Err() == nil; node.Sleep(b.closing, uncleanInterval) {
 		image := b.Image()
 		if names := b.uncleanCandidates(image); len(names) > 0 {
-			b.ElectUnclean(b.closing, names)
+			b.electUnclean(b.closing, names)
 			continue
 		}
 		_ = b.node.Await(b.closing, func(now *meta.Image) bool { return now != image })

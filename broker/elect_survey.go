@@ -51,7 +51,7 @@ func (b *Broker) electUncleanIfEnabled(blocked []replication.SurveyItem) {
 		}
 	}
 	if len(names) > 0 {
-		b.ElectUnclean(b.closing, names)
+		b.electUnclean(b.closing, names)
 	}
 }
 

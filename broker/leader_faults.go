@@ -34,7 +34,7 @@ type leaderFaultError struct {
 func (e leaderFaultError) Error() string { return e.text }
 func (e leaderFaultError) Unwrap() error { return e.kind }
 
-// Elect is ElectPreferred or ElectUnclean for an operator. It never reports meta.ErrElectionNotNeeded for a partition
+// Elect is ElectPreferred or electUnclean for an operator. It never reports meta.ErrElectionNotNeeded for a partition
 // whose leader cannot take records. Before an unclean election, a leader whose log has failed or hangs withdraws.
 func (b *Broker) Elect(ctx context.Context, names []PartitionName, unclean bool) (losses []string, errs []error) {
 	before, request, kind := b.Image(), leaderFaultsRequest{}, meta.ErrIneligibleReplica
@@ -43,7 +43,7 @@ func (b *Broker) Elect(ctx context.Context, names []PartitionName, unclean bool)
 	}
 	faults, silent := b.leaderFaults(ctx, before, names, request)
 	if unclean {
-		losses, errs = b.ElectUnclean(ctx, names)
+		losses, errs = b.electUnclean(ctx, names)
 	} else {
 		errs = b.ElectPreferred(ctx, names)
 	}

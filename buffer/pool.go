@@ -17,8 +17,8 @@ var (
 	// ErrClosed is returned to those who wait for memory of a closed pool.
 	ErrClosed = errors.New("buffer: pool is closed")
 
-	// ErrInUse is returned by Pool.Close when buffers are still held.
-	ErrInUse = errors.New("buffer: pool has buffers in use")
+	// errInUse is returned by Pool.Close when buffers are still held.
+	errInUse = errors.New("buffer: pool has buffers in use")
 )
 
 // headerSlabCount is how many headers are allocated at a time.
@@ -227,7 +227,7 @@ func (p *Pool) Notify(f func()) {
 	p.mu.notify = append(p.mu.notify[:len(p.mu.notify):len(p.mu.notify)], f)
 }
 
-// Close frees the arena. It returns ErrInUse, and does nothing, while buffers
+// Close frees the arena. It returns errInUse, and does nothing, while buffers
 // are held; those who wait get ErrClosed, TryGet returns nil from then on. It
 // is for tests: a broker keeps its pools for life, because a mapping that goes
 // away under the kernel or under a stale slice is a crash far from its cause.
@@ -241,7 +241,7 @@ func (p *Pool) Close() error {
 	}
 	p.closeCachesLocked()
 	if inUse := p.inUseBytes.Load(); inUse != 0 {
-		return fmt.Errorf("%w: %d bytes of %s", ErrInUse, inUse, p.name)
+		return fmt.Errorf("%w: %d bytes of %s", errInUse, inUse, p.name)
 	}
 	p.mu.closed = true
 	for _, queue := range []*waiterQueue{&p.mu.waiters, &p.mu.sparing} {

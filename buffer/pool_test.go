@@ -281,7 +281,7 @@ func TestCloseRefusesWhileMemoryIsHeldAndWakesWhoWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPool("closing", 8192)
 		held := p.TryGet(4096)
-		if err := p.Close(); !errors.Is(err, ErrInUse) {
+		if err := p.Close(); !errors.Is(err, errInUse) {
 			t.Fatalf("got %v, want ErrInUse", err)
 		}
 		// A pool that is all free has no waiters: one can only wait for a

@@ -36,7 +36,7 @@ func TestReleaseLeavesABoundedNumberOfExposedPagesToTheBackground(t *testing.T) 
 		t.Errorf("%d new pages are resident, and %d bytes are still queued", residentChunks(t, p, queuedMax), p.mu.replacingBytes)
 	}
 	for range queuedMax {
-		if b := p.TryGetWarm(hugePageBytes); b == nil || b.Bytes()[0] != 0 {
+		if b := p.tryGetWarm(hugePageBytes); b == nil || b.Bytes()[0] != 0 {
 			t.Fatal("a queued page was lost, or came back without being replaced")
 		}
 	}

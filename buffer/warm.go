@@ -103,10 +103,10 @@ func (p *Pool) warmWhenWanted(stop <-chan struct{}, w warmth) {
 	}
 }
 
-// TryGetWarm is TryGet for those who can do without cold memory: it returns nil
+// tryGetWarm is TryGet for those who can do without cold memory: it returns nil
 // also when no free block of that size was touched. In a pool that is not kept
 // warm it is TryGet.
-func (p *Pool) TryGetWarm(sizeBytes int) *Buffer {
+func (p *Pool) tryGetWarm(sizeBytes int) *Buffer {
 	order := orderFor(sizeBytes)
 	if order > p.orderLimit {
 		return nil

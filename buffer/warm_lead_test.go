@@ -13,7 +13,7 @@ func TestWarmMemoryIsFoundWhileTheWarmerWorks(t *testing.T) {
 	kept(p, 2*hugePageBytes)
 	warmToLead(p)
 	p.takeToWarmLocked()
-	if p.TryGetWarm(hugePageBytes) == nil || p.TryGetWarm(pageBytes) == nil || int(p.touchedCount.Load()) != 2 {
+	if p.tryGetWarm(hugePageBytes) == nil || p.tryGetWarm(pageBytes) == nil || int(p.touchedCount.Load()) != 2 {
 		t.Error("touched memory was not handed out")
 	}
 }
@@ -40,7 +40,7 @@ func TestFragmentsDoNotCountAsLead(t *testing.T) {
 	}
 	halves[0].Release()
 	halves[2].Release()
-	if warmToLead(p); p.TryGetWarm(hugePageBytes) == nil {
+	if warmToLead(p); p.tryGetWarm(hugePageBytes) == nil {
 		t.Error("no huge page is ready")
 	}
 }

@@ -21,7 +21,7 @@ func (p *Pool) warmFreeBytes() int64 {
 // warmth when less than the wanted amount is free.
 func TestWarmMemoryComesFirst(t *testing.T) {
 	p := newTestPool(t, 8*hugePageBytes)
-	if b := p.TryGetWarm(pageBytes); b == nil {
+	if b := p.tryGetWarm(pageBytes); b == nil {
 		t.Fatal("a pool that is not kept warm refused cold memory")
 	} else {
 		b.Release()
@@ -31,7 +31,7 @@ func TestWarmMemoryComesFirst(t *testing.T) {
 	}
 	p = newTestPool(t, 8*hugePageBytes)
 	kept(p, 2*hugePageBytes)
-	if p.TryGetWarm(pageBytes) != nil {
+	if p.tryGetWarm(pageBytes) != nil {
 		t.Fatal("cold memory was given as warm")
 	}
 	select {
@@ -44,15 +44,15 @@ func TestWarmMemoryComesFirst(t *testing.T) {
 			t.Fatal("nothing to warm in an untouched pool")
 		}
 	}
-	a, b := p.TryGetWarm(hugePageBytes), p.TryGetWarm(hugePageBytes)
-	if a == nil || b == nil || p.TryGetWarm(pageBytes) != nil {
+	a, b := p.tryGetWarm(hugePageBytes), p.tryGetWarm(hugePageBytes)
+	if a == nil || b == nil || p.tryGetWarm(pageBytes) != nil {
 		t.Fatalf("of two warm huge pages and no more: %v, %v", a != nil, b != nil)
 	}
 	c := p.TryGet(pageBytes)
 	if c == nil {
 		t.Fatal("TryGet refused cold memory")
 	}
-	d := p.TryGetWarm(pageBytes)
+	d := p.tryGetWarm(pageBytes)
 	if d == nil {
 		t.Fatal("the rest of a huge page that was touched is warm")
 	}
@@ -68,7 +68,7 @@ func TestKeepWarmHoldsMemoryReady(t *testing.T) {
 	stop, ended := make(chan struct{}), make(chan struct{})
 	go func() { defer close(ended); p.KeepWarm(stop, ahead) }()
 	for p.warmFreeBytes() < ahead {
-		if b := p.TryGetWarm(pageBytes); b != nil {
+		if b := p.tryGetWarm(pageBytes); b != nil {
 			b.Release()
 		}
 	}
@@ -95,7 +95,7 @@ func TestWarmingLosesNoMemory(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			switch rapid.IntRange(0, 4).Draw(t, "step") {
 			case 0:
-				if b := p.TryGetWarm(pageBytes << rapid.IntRange(0, 10).Draw(t, "order")); b != nil {
+				if b := p.tryGetWarm(pageBytes << rapid.IntRange(0, 10).Draw(t, "order")); b != nil {
 					held = append(held, b)
 				}
 			case 1:

@@ -141,7 +141,7 @@ func (s *Store) indexOf(name string, kind segment.Kind, data []byte) (*segment.I
 // it; ok is false when neither can be read.
 func (s *Store) StoreID() (store [16]byte, ok bool) {
 	for _, shard := range s.Checkpoints {
-		if p, err := s.Checkpoint(shard); err == nil && p.Store != store {
+		if p, err := s.checkpoint(shard); err == nil && p.Store != store {
 			return p.Store, true
 		}
 	}

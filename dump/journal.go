@@ -58,7 +58,7 @@ type EntryAt struct {
 // Ring reads the journal of a shard and judges it as a start would.
 func (s *Store) Ring(shard int) (*Ring, error) {
 	r := &Ring{Shard: shard, name: segment.JournalName(shard)}
-	if r.Checkpoint, r.CheckpointError = s.Checkpoint(shard); r.Checkpoint != nil {
+	if r.Checkpoint, r.CheckpointError = s.checkpoint(shard); r.Checkpoint != nil {
 		r.Store = r.Checkpoint.Store
 	}
 	f, err := s.open(r.name)
@@ -171,8 +171,8 @@ func (r *Ring) Taken() (frames []*FrameAt) {
 	return frames
 }
 
-// Spill reads the journal entries of a log that were put aside. A damaged frame ends them; it is the error.
-func (s *Store) Spill(id meta.LogID, store [16]byte) ([]FrameAt, error) {
+// spill reads the journal entries of a log that were put aside. A damaged frame ends them; it is the error.
+func (s *Store) spill(id meta.LogID, store [16]byte) ([]FrameAt, error) {
 	return s.SpillNamed(id.String()+spillSuffix, store)
 }
 
@@ -226,12 +226,12 @@ func (s *Store) ReadJournals() (*Journals, error) {
 		store = r.Store
 	}
 	for _, shard := range s.Checkpoints {
-		if p, err := s.Checkpoint(shard); err == nil && p.Store != [16]byte{} {
+		if p, err := s.checkpoint(shard); err == nil && p.Store != [16]byte{} {
 			store = p.Store
 		}
 	}
 	for _, id := range s.Spills {
-		frames, err := s.Spill(id, store)
+		frames, err := s.spill(id, store)
 		if err != nil {
 			j.SpillErrors = append(j.SpillErrors, err)
 		}

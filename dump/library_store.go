@@ -56,7 +56,7 @@ func compareCatalog(report *Report, catalog storedir.Catalog, store *Store) {
 		}
 		delete(unlisted, id)
 	}
-	if _, err := store.Checkpoint(0); len(catalog) > 0 && len(store.Journals) == 0 && err != nil {
+	if _, err := store.checkpoint(0); len(catalog) > 0 && len(store.Journals) == 0 && err != nil {
 		report.damage(Damage{Severity: Lost, File: segment.JournalName(0), What: "the commit journal is missing and has no checkpoint, and may have held the last records"})
 	}
 	journals, err := store.ReadJournals()

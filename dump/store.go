@@ -165,8 +165,8 @@ func (f *file) readAt(data []byte, position int64) (n int, err error) {
 	return n, err
 }
 
-// Checkpoint reads what a shard knew to be durable.
-func (s *Store) Checkpoint(shard int) (*segment.Checkpoint, error) {
+// checkpoint reads what a shard knew to be durable.
+func (s *Store) checkpoint(shard int) (*segment.Checkpoint, error) {
 	content, err := s.readFile(segment.CheckpointName(shard))
 	if err != nil {
 		return nil, err
@@ -174,8 +174,8 @@ func (s *Store) Checkpoint(shard int) (*segment.Checkpoint, error) {
 	return segment.DecodeCheckpoint(content)
 }
 
-// ReadPlacement reads on which shard each log lives.
-func (s *Store) ReadPlacement() (*segment.Placement, error) {
+// readPlacement reads on which shard each log lives.
+func (s *Store) readPlacement() (*segment.Placement, error) {
 	content, err := s.readFile(segment.PlacementName)
 	if err != nil {
 		return nil, err
@@ -187,7 +187,7 @@ func (s *Store) ReadPlacement() (*segment.Placement, error) {
 func (s *Store) checkpoints() map[meta.LogID]segment.CheckpointLog {
 	var all []*segment.Checkpoint
 	for _, shard := range s.Checkpoints {
-		if p, err := s.Checkpoint(shard); err == nil {
+		if p, err := s.checkpoint(shard); err == nil {
 			all = append(all, p)
 		}
 	}

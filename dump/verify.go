@@ -116,7 +116,7 @@ func (v *verifier) stored(err error, name, log string, severity Severity, do str
 // checkpoints reads those of all shards.
 func (v *verifier) checkpoints() {
 	for _, shard := range v.store.Checkpoints {
-		_, err := v.store.Checkpoint(shard)
+		_, err := v.store.checkpoint(shard)
 		v.stored(err, segment.CheckpointName(shard), "", Rebuilt,
 			"start the broker: it scans every log of the shard from its last index, but cannot verify that no durable records are missing at the end")
 	}
@@ -187,7 +187,7 @@ func (v *verifier) placement() {
 	if !v.store.Placement {
 		return
 	}
-	_, err := v.store.ReadPlacement()
+	_, err := v.store.readPlacement()
 	v.stored(err, segment.PlacementName, "", Rebuilt, "nothing: logs are reassigned to shards at startup")
 }
 

@@ -20,7 +20,7 @@ func (v *verifier) missingJournals() {
 	listedIn := make(map[meta.LogID]uint64)
 	lost := make(map[int]*segment.Checkpoint)
 	for _, shard := range v.store.Checkpoints {
-		c, err := v.store.Checkpoint(shard)
+		c, err := v.store.checkpoint(shard)
 		if err != nil {
 			continue // checkpoints has reported it
 		}

@@ -12,15 +12,15 @@ const (
 	durationShift   = 16 // the first class ends at 1 << 16 ns, 66 µs
 	durationOctaves = 16 // and the last but one at 4.3 s
 	durationParts   = 4  // classes in an octave
-	// DurationClasses is the number of classes of Durations; the last one has no end.
-	DurationClasses = 1 + durationOctaves*durationParts + 1
+	// durationClasses is the number of classes of Durations; the last one has no end.
+	durationClasses = 1 + durationOctaves*durationParts + 1
 )
 
 // Durations says how many durations there were of each class.
-type Durations [DurationClasses]int64
+type Durations [durationClasses]int64
 
 // DurationLimit returns where a class ends: durations below it are in this
-// class or an earlier one. REQUIRES: 0 ≤ class < DurationClasses-1.
+// class or an earlier one. REQUIRES: 0 ≤ class < durationClasses-1.
 func DurationLimit(class int) time.Duration {
 	if class == 0 {
 		return 1 << durationShift
@@ -36,7 +36,7 @@ func durationClass(d time.Duration) int {
 	}
 	octave := bits.Len64(uint64(d)) - 1 - durationShift
 	if octave >= durationOctaves {
-		return DurationClasses - 1
+		return durationClasses - 1
 	}
 	part := int(uint64(d) >> (durationShift + octave - 2) & (durationParts - 1)) // the two bits below the first
 	return 1 + octave*durationParts + part
@@ -58,7 +58,7 @@ func (d *Durations) Add(o *Durations) {
 }
 
 // durationCounters is Durations while they are being counted.
-type durationCounters [DurationClasses]atomic.Int64
+type durationCounters [durationClasses]atomic.Int64
 
 func (c *durationCounters) count(d time.Duration) { c[durationClass(d)].Add(1) }
 

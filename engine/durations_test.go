@@ -8,7 +8,7 @@ import (
 
 // Each duration is in the class whose limits it lies between, at the limits too.
 func TestADurationIsBetweenTheLimitsOfItsClass(t *testing.T) {
-	for class := range DurationClasses - 1 {
+	for class := range durationClasses - 1 {
 		limit := DurationLimit(class)
 		if class > 0 && limit <= DurationLimit(class-1) {
 			t.Fatalf("class %d ends at %v, the one before at %v", class, limit, DurationLimit(class-1))
@@ -17,7 +17,7 @@ func TestADurationIsBetweenTheLimitsOfItsClass(t *testing.T) {
 			t.Errorf("around the limit %v of class %d are the classes %d and %d", limit, class, below, at)
 		}
 	}
-	if got := durationClass(time.Hour); got != DurationClasses-1 {
+	if got := durationClass(time.Hour); got != durationClasses-1 {
 		t.Errorf("an hour is of class %d", got)
 	}
 	if got := durationClass(-1); got != 0 {
@@ -35,7 +35,7 @@ func TestDurationsAreCountedOnce(t *testing.T) {
 	one := c.read()
 	sum := one
 	sum.Add(&one)
-	if one.Count() != 5000 || sum.Count() != 10_000 || one[DurationClasses-1] == 0 {
-		t.Errorf("%d are counted, %d together, %d beyond the scale", one.Count(), sum.Count(), one[DurationClasses-1])
+	if one.Count() != 5000 || sum.Count() != 10_000 || one[durationClasses-1] == 0 {
+		t.Errorf("%d are counted, %d together, %d beyond the scale", one.Count(), sum.Count(), one[durationClasses-1])
 	}
 }

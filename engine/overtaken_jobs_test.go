@@ -151,7 +151,7 @@ func (r *overtakeRig) restoreResponse() {
 		if err == nil && !bytes.Equal(read.Parts[0].Batches[0], want) {
 			r.Error("the response continues with other bytes")
 		}
-		if !errors.Is(err, ErrGivenUp) {
+		if !errors.Is(err, errGivenUp) {
 			r.expectAnswerable(err)
 		}
 	})

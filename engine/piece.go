@@ -14,9 +14,9 @@ import (
 // an answer whose memory was given up.
 const pieceBytesMax = plan.PieceBytes
 
-// ErrGivenUp is returned for a piece of an answer whose memory was given up and whose
+// errGivenUp is returned for a piece of an answer whose memory was given up and whose
 // place in the log is gone: deleted, cut, or damaged.
-var ErrGivenUp = errors.New("engine: the remaining data of a response is no longer available")
+var errGivenUp = errors.New("engine: the remaining data of a response is no longer available")
 
 // piece is one slice of ReadPart.Batches: where it lies in memory, and where it can be read again.
 type piece struct {
@@ -194,7 +194,7 @@ func (a *restore) answered(*Read) {
 	}
 	err := p.Err
 	if err == nil && (len(p.pieces) != 1 || p.Bytes != int(x.to-x.from)) {
-		err = fmt.Errorf("%w: %d of %d bytes at offset %d of %s", ErrGivenUp, p.Bytes, x.to-x.from, x.offset, p.Log.label)
+		err = fmt.Errorf("%w: %d of %d bytes at offset %d of %s", errGivenUp, p.Bytes, x.to-x.from, x.offset, p.Log.label)
 	}
 	if err == nil { // the lease stays
 		got := &p.pieces[0]
@@ -260,7 +260,7 @@ func (l *Log) lends(x *piece) error {
 	case l.closed != nil:
 		return l.closed
 	case x.view.overtaken() || x.file.revoked:
-		return fmt.Errorf("%w: offset %d of %s was truncated or deleted", ErrGivenUp, x.offset, l.label)
+		return fmt.Errorf("%w: offset %d of %s was truncated or deleted", errGivenUp, x.offset, l.label)
 	}
 	return l.damagedAt(x.offset)
 }

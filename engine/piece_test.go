@@ -158,7 +158,7 @@ func TestAnswerWhoseBytesAreGone(t *testing.T) {
 			}
 			r.evictAll()
 			_, err := r.finish(read)
-			if !errors.Is(err, ErrGivenUp) && !errors.Is(err, ErrClosed) {
+			if !errors.Is(err, errGivenUp) && !errors.Is(err, ErrClosed) {
 				t.Errorf("finished with %v", err)
 			}
 			read.Release()
@@ -187,7 +187,7 @@ func TestRecyclingWaitsForAnswers(t *testing.T) {
 				r.pass(10 * time.Second)
 			}
 			_, err := r.finish(read)
-			if late != errors.Is(err, ErrGivenUp) || !late && err != nil {
+			if late != errors.Is(err, errGivenUp) || !late && err != nil {
 				t.Errorf("finished with %v", err)
 			}
 			read.Release()

@@ -22,8 +22,8 @@ type TransactionView interface {
 	InTransaction(producerID int64, epoch int16) bool
 }
 
-// InheritedTransactions is an optional interface of a TransactionView.
-type InheritedTransactions interface {
+// inheritedTransactions is an optional interface of a TransactionView.
+type inheritedTransactions interface {
 	// Inherited reports whether the producer has an open transaction that the present leader has not verified.
 	Inherited(producerID int64) bool
 }
@@ -68,7 +68,7 @@ func (l *Log) InheritedTransaction(producerID int64) bool {
 	if view == nil {
 		return false
 	}
-	open, ok := (*view).(InheritedTransactions)
+	open, ok := (*view).(inheritedTransactions)
 	return ok && open.Inherited(producerID)
 }
 

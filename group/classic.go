@@ -2,14 +2,14 @@ package group
 
 import "slices"
 
-// Group states, as clients and operators see them (KIP-518). StateDead is what a group that does not
+// Group states, as clients and operators see them (KIP-518). stateDead is what a group that does not
 // exist is said to be in.
 const (
 	StateEmpty               = "Empty"
-	StatePreparingRebalance  = "PreparingRebalance"
-	StateCompletingRebalance = "CompletingRebalance"
-	StateStable              = "Stable"
-	StateDead                = "Dead"
+	statePreparingRebalance  = "PreparingRebalance"
+	stateCompletingRebalance = "CompletingRebalance"
+	stateStable              = "Stable"
+	stateDead                = "Dead"
 )
 
 // protocolTypeConsumer is the protocol type of consumers; only of these does the coordinator know what
@@ -87,7 +87,7 @@ type classicGroup struct {
 func newClassicGroup(m *Machine, g *group, nowMillis int64) *classicGroup {
 	classic := &classicGroup{
 		machine: m, group: g,
-		state: StateEmpty, previous: StateDead, sinceMillis: nowMillis,
+		state: StateEmpty, previous: stateDead, sinceMillis: nowMillis,
 		byID: map[string]*classicMember{}, static: map[string]*classicMember{}, supporters: map[string]int{},
 	}
 	classic.rejoin.fire = classic.rejoinTimeUp
@@ -272,7 +272,7 @@ func (g *classicGroup) checkCommit(_ *Machine, c call, commit *OffsetCommit) err
 		return err
 	case commit.Generation != g.generation:
 		return ErrIllegalGeneration
-	case g.state == StateCompletingRebalance && commit.Transaction == nil:
+	case g.state == stateCompletingRebalance && commit.Transaction == nil:
 		return ErrRebalanceInProgress
 	}
 	g.refresh(c, member)

@@ -34,7 +34,7 @@ func (r *Describe) step(m *Machine, c call) {
 	g := m.group(r.GroupID)
 	switch {
 	case g == nil || g.consumer != nil || g.share != nil || g.streams != nil:
-		c.answer(&Description{Err: ErrGroupNotFound, State: StateDead})
+		c.answer(&Description{Err: ErrGroupNotFound, State: stateDead})
 	case g.classic == nil:
 		c.answer(&Description{State: StateEmpty})
 	default:
@@ -48,7 +48,7 @@ func (g *classicGroup) describe() *Description {
 		Members:    make([]MemberDescription, len(g.members)),
 		Rebalances: slices.Clone(g.history.rebalances), RebalanceCount: g.history.total,
 	}
-	stable := g.state == StateStable
+	stable := g.state == stateStable
 	if stable {
 		described.Protocol = g.protocol
 	}

@@ -38,7 +38,7 @@ func (m *Machine) heartbeat(c call, r *Heartbeat) *HeartbeatAnswer {
 		return &HeartbeatAnswer{Err: err}
 	}
 	g.refresh(c, member)
-	if g.state == StatePreparingRebalance {
+	if g.state == statePreparingRebalance {
 		return heartbeatRebalance
 	}
 	return heartbeatFine

@@ -155,9 +155,9 @@ func (g *classicGroup) take(c call, r *Join) error {
 func (g *classicGroup) hasRoom(memberID string) bool {
 	member := g.byID[memberID]
 	switch g.state {
-	case StatePreparingRebalance:
+	case statePreparingRebalance:
 		return member != nil && member.join.waits || g.joining < g.machine.config.MembersMax
-	case StateCompletingRebalance, StateStable:
+	case stateCompletingRebalance, stateStable:
 		return member != nil || len(g.members) < g.machine.config.MembersMax
 	}
 	return true
@@ -251,7 +251,7 @@ func (g *classicGroup) replace(c call, r *Join, member *classicMember, newID str
 	g.update(c, member, r)
 	g.refresh(c, member)
 	switch g.state {
-	case StateStable:
+	case stateStable:
 		if g.selectProtocol() != g.protocol {
 			g.rebalance(c, cause{Cause: CauseMetadataChanged, member: member, reason: r.Reason})
 			return
@@ -268,7 +268,7 @@ func (g *classicGroup) replace(c call, r *Join, member *classicMember, newID str
 			return
 		}
 		g.answerJoin(c, member, answer)
-	case StateCompletingRebalance:
+	case stateCompletingRebalance:
 		// The leader may have been told the old id, and assigns to that.
 		g.prepare(c, cause{Cause: CauseStaticMemberRestarted, member: member, reason: r.Reason})
 	default:
@@ -292,10 +292,10 @@ func (g *classicGroup) joinAgain(c call, r *Join) error {
 	}
 	same := member.matches(r.Protocols)
 	switch {
-	case g.state == StatePreparingRebalance:
+	case g.state == statePreparingRebalance:
 		g.update(c, member, r)
 		g.maybeComplete(c)
-	case g.state == StateStable && g.isLeader(member):
+	case g.state == stateStable && g.isLeader(member):
 		// The leader may see a change that is in nobody's metadata, like more partitions.
 		g.update(c, member, r)
 		g.rebalance(c, cause{Cause: leaderCause(same), member: member, reason: r.Reason})

@@ -23,7 +23,7 @@ func newLargeGroup(tb testing.TB, members int) *largeGroup {
 	for i := range members {
 		l.join("", fmt.Sprintf("%036d", i))
 	}
-	for l.machine.NextMillis() <= l.now+3_600_000 && l.machine.group("g").classic.state != StateCompletingRebalance {
+	for l.machine.NextMillis() <= l.now+3_600_000 && l.machine.group("g").classic.state != stateCompletingRebalance {
 		l.now = l.machine.NextMillis()
 		l.effects.Reset()
 		l.machine.Tick(l.now, &l.effects)
@@ -79,7 +79,7 @@ func TestAGroupOfTwelveThousandMembersRebalances(t *testing.T) {
 	l := newLargeGroup(t, members)
 	l.rebalance()
 	g := l.machine.group("g").classic
-	if g.state != StateStable || g.generation != 2 || len(g.members) != members {
+	if g.state != stateStable || g.generation != 2 || len(g.members) != members {
 		t.Fatalf("%s, generation %d, %d members", g.state, g.generation, len(g.members))
 	}
 	if got := len(l.effects.Records[0].Value); got > groupMetadataBytesMax/4 {

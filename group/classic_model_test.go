@@ -454,17 +454,17 @@ func (w *world) checkSound() {
 	if joining != classic.joining || unsynced != classic.unsynced || len(classic.byID) != len(classic.members) {
 		w.t.Fatalf("%d join and %d have not synced of %d members; counted are %d, %d, %d", joining, unsynced, len(classic.members), classic.joining, classic.unsynced, len(classic.byID))
 	}
-	if rebalances, syncs := classic.rejoin.isSet(), classic.sync.isSet(); rebalances != (classic.state == StatePreparingRebalance) || syncs != (unsynced > 0) {
+	if rebalances, syncs := classic.rejoin.isSet(), classic.sync.isSet(); rebalances != (classic.state == statePreparingRebalance) || syncs != (unsynced > 0) {
 		w.t.Fatalf("in state %s with %d unsynced: the timer of JoinGroup is set %t, that of SyncGroup %t", classic.state, unsynced, rebalances, syncs)
 	}
-	if (classic.leader == nil) != (len(classic.members) == 0) || (len(classic.members) == 0) && classic.state != StateEmpty && classic.state != StatePreparingRebalance {
+	if (classic.leader == nil) != (len(classic.members) == 0) || (len(classic.members) == 0) && classic.state != StateEmpty && classic.state != statePreparingRebalance {
 		w.t.Fatalf("%d members in state %s, leader %v", len(classic.members), classic.state, classic.leader)
 	}
 }
 
 // sameAsLogged holds a group against what the log makes of it. Only an empty or stable group is in the log.
 func (w *world) sameAsLogged(replayed *Machine) {
-	if g := w.machine.group("g"); g != nil && g.classic != nil && g.classic.state != StateEmpty && g.classic.state != StateStable {
+	if g := w.machine.group("g"); g != nil && g.classic != nil && g.classic.state != StateEmpty && g.classic.state != stateStable {
 		return
 	}
 	live, logged := durable(w.machine), durable(replayed)
@@ -533,7 +533,7 @@ func (w *world) rests() bool {
 	if in == 0 { // all were fenced
 		return g == nil || g.isEmpty()
 	}
-	return g.classic.state == StateStable && len(g.classic.members) == in && owned == modelPartitions
+	return g.classic.state == stateStable && len(g.classic.members) == in && owned == modelPartitions
 }
 
 func orNil(text string) *string {

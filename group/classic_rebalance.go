@@ -3,7 +3,7 @@ package group
 // rebalance begins a rebalance, or, when members are joining already, ends it if this was the last that it
 // waited for.
 func (g *classicGroup) rebalance(c call, why cause) {
-	if g.state == StatePreparingRebalance {
+	if g.state == statePreparingRebalance {
 		g.maybeComplete(c)
 		return
 	}
@@ -17,14 +17,14 @@ func (g *classicGroup) rebalance(c call, why cause) {
 // long as some came, the longest rebalance timeout in all: the members of an application start one after the
 // other, and each would cause a rebalance.
 func (g *classicGroup) prepare(c call, why cause) {
-	if g.state == StateCompletingRebalance {
+	if g.state == stateCompletingRebalance {
 		g.failSync(c, ErrRebalanceInProgress)
 	}
 	g.forgetSync()
 	g.history.begin(why, c.nowMillis)
 	g.group.activity.rebalanced(why.Cause, len(g.members), c.nowMillis)
 	g.initial.is = g.state == StateEmpty
-	g.enter(StatePreparingRebalance, c.nowMillis)
+	g.enter(statePreparingRebalance, c.nowMillis)
 	if g.initial.is {
 		delay := g.machine.config.InitialRebalanceDelayMillis
 		g.initial.memberAdded = false
@@ -39,7 +39,7 @@ func (g *classicGroup) prepare(c call, why cause) {
 // maybeComplete ends the joining once everybody has joined, those too that have been given an id. An initial
 // rebalance ends by its time only.
 func (g *classicGroup) maybeComplete(c call) {
-	if g.state == StatePreparingRebalance && !g.initial.is && g.joining == len(g.members) && g.pending.len() == 0 {
+	if g.state == statePreparingRebalance && !g.initial.is && g.joining == len(g.members) && g.pending.len() == 0 {
 		g.complete(c)
 	}
 }
@@ -78,7 +78,7 @@ func (g *classicGroup) complete(c call) {
 	} else {
 		g.protocol = g.selectProtocol()
 		g.computeTopics()
-		g.enter(StateCompletingRebalance, c.nowMillis)
+		g.enter(stateCompletingRebalance, c.nowMillis)
 		if g.renamed { // else the next coordinator would fence them with the ids that they are told now, and clients take that for final
 			g.storeUnassigned(c)
 		}

@@ -53,13 +53,13 @@ func (m *Machine) sync(c call, r *Sync) error {
 		return ErrInconsistentProtocol
 	}
 	switch g.state {
-	case StatePreparingRebalance:
+	case statePreparingRebalance:
 		return ErrRebalanceInProgress
-	case StateStable:
+	case stateStable:
 		g.synced(member)
 		g.refresh(c, member)
 		c.answer(g.assigned(member))
-	case StateCompletingRebalance:
+	case stateCompletingRebalance:
 		// As in park: a request in which it waited before was given up by its client.
 		g.answerSync(c, member, &SyncAnswer{Err: ErrRebalanceInProgress})
 		member.sync = waiting{token: c.token, waits: true}
@@ -114,7 +114,7 @@ func (g *classicGroup) assign(c call, assignments []Assignment) {
 		g.prepare(c, cause{Cause: CauseGroupNotStored, member: g.leader})
 		return
 	}
-	g.enter(StateStable, c.nowMillis)
+	g.enter(stateStable, c.nowMillis)
 	for _, member := range g.members {
 		if member.sync.waits {
 			g.answerSync(c, member, g.assigned(member))

@@ -14,8 +14,8 @@ const (
 	JoinEpoch int32 = 0
 	// LeaveEpoch is of a member that leaves for good.
 	LeaveEpoch int32 = -1
-	// StaticLeaveEpoch is of a static member that leaves and will be back: its partitions wait for it.
-	StaticLeaveEpoch int32 = -2
+	// staticLeaveEpoch is of a static member that leaves and will be back: its partitions wait for it.
+	staticLeaveEpoch int32 = -2
 )
 
 // ConsumerHeartbeat is a ConsumerGroupHeartbeat of KIP-848: how a member joins, stays, tells what it
@@ -24,7 +24,7 @@ type ConsumerHeartbeat struct {
 	GroupID string
 	// MemberID is drawn by the client, or by the frontend for clients that cannot; never empty.
 	MemberID string
-	// Epoch is the member's own as it knows it, or one of JoinEpoch, LeaveEpoch, StaticLeaveEpoch.
+	// Epoch is the member's own as it knows it, or one of JoinEpoch, LeaveEpoch, staticLeaveEpoch.
 	Epoch int32
 	// InstanceID is a static member's name.
 	InstanceID *string
@@ -70,7 +70,7 @@ func (r *ConsumerHeartbeat) sender() sender {
 
 // check finds what is wrong with a request whatever the group.
 func (r *ConsumerHeartbeat) check(config *Config) error {
-	if err := r.sender().check(StaticLeaveEpoch); err != nil {
+	if err := r.sender().check(staticLeaveEpoch); err != nil {
 		return err
 	}
 	switch {
@@ -228,7 +228,7 @@ func (m *Machine) consumerLeave(c call, r *ConsumerHeartbeat) (*ConsumerHeartbea
 	switch {
 	case err != nil:
 		return nil, err
-	case r.Epoch == StaticLeaveEpoch && member.instance == "":
+	case r.Epoch == staticLeaveEpoch && member.instance == "":
 		return nil, fmt.Errorf("%w: only a static member can leave temporarily", ErrInvalidRequest)
 	}
 	// Kafka wants the instance id again in a leave with epoch -2. franz-go does not send it, and without it
@@ -236,7 +236,7 @@ func (m *Machine) consumerLeave(c call, r *ConsumerHeartbeat) (*ConsumerHeartbea
 	if member.mayHaveOverrun(c.nowMillis) {
 		g.group.activity.left(member.id)
 	}
-	if r.Epoch == StaticLeaveEpoch {
+	if r.Epoch == staticLeaveEpoch {
 		g.leaveForAWhile(c, member)
 	} else {
 		g.trigger = member.triggers(CauseMemberLeft)

@@ -57,7 +57,7 @@ func (g *consumerGroup) rename(member *consumerMember, id string) {
 // leaveForAWhile has a static member keep its place and its partitions, until its instance is back or
 // its session is over. What it was to give up is free.
 func (g *consumerGroup) leaveForAWhile(c call, member *consumerMember) {
-	to := position{epoch: StaticLeaveEpoch, previous: member.position.epoch, state: member.position.state, assigned: member.position.assigned}
+	to := position{epoch: staticLeaveEpoch, previous: member.position.epoch, state: member.position.state, assigned: member.position.assigned}
 	if to.state == memberUnrevoked {
 		to.state = memberStable // it has nothing to give up any more
 	}

@@ -197,22 +197,22 @@ func (g *consumerGroup) state() string {
 	case len(g.order) == 0:
 		return StateEmpty
 	case g.epoch > g.assignmentEpoch:
-		return StateAssigning
+		return stateAssigning
 	}
 	for _, member := range g.order {
 		if !member.isReconciledTo(g.assignmentEpoch) {
-			return StateReconciling
+			return stateReconciling
 		}
 	}
-	return StateStable
+	return stateStable
 }
 
-// The states that only consumer groups have, beside StateEmpty and StateStable.
+// The states that only consumer groups have, beside StateEmpty and stateStable.
 const (
-	// StateAssigning: the target is behind the group.
-	StateAssigning = "Assigning"
-	// StateReconciling: members are behind the target.
-	StateReconciling = "Reconciling"
+	// stateAssigning: the target is behind the group.
+	stateAssigning = "Assigning"
+	// stateReconciling: members are behind the target.
+	stateReconciling = "Reconciling"
 )
 
 // preferredAssignor is the one that most members wish for; of several, and without a wish, the one that comes first

@@ -66,7 +66,7 @@ func (s *subscription) sameTopics(other *subscription) bool {
 //
 // Invariant: a partition is in assigned or revoking of one member of the group at most.
 type position struct {
-	// epoch is the member's, StaticLeaveEpoch while a static member is away.
+	// epoch is the member's, staticLeaveEpoch while a static member is away.
 	epoch int32
 	// previous is the epoch before: a member whose last answer was lost still comes with it.
 	previous int32
@@ -105,7 +105,7 @@ type consumerMember struct {
 func (m *consumerMember) memberID() string { return m.id }
 
 func (m *consumerMember) isReplaceable() bool {
-	return m.position.epoch == StaticLeaveEpoch || m.classic != nil
+	return m.position.epoch == staticLeaveEpoch || m.classic != nil
 }
 
 // mayHaveOverrun says whether it has been in the group for as long as it may be busy. One that leaves earlier has another reason: its

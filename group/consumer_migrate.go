@@ -253,7 +253,7 @@ func (g *consumerGroup) maybeDowngrade(c call, leaving []*consumerMember) bool {
 	g.group.classic, g.group.consumer = classic, nil
 	classic.protocol = classic.selectProtocol()
 	classic.computeTopics()
-	classic.enter(StateStable, c.nowMillis)
+	classic.enter(stateStable, c.nowMillis)
 	for _, member := range classic.members {
 		classic.refresh(c, member)
 	}

@@ -107,7 +107,7 @@ func TestALargeGroupIsAssignedOnceInAnInterval(t *testing.T) {
 	if group.epoch != epoch || group.assignmentEpoch != assigned {
 		t.Errorf("after 300 have joined at once the epoch is %d and the target is of %d, want %d and %d", group.epoch, group.assignmentEpoch, epoch, assigned)
 	}
-	if state := group.state(); state != StateAssigning {
+	if state := group.state(); state != stateAssigning {
 		t.Errorf("the group is %s", state)
 	}
 	g.pass(1_000)

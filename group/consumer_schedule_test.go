@@ -292,7 +292,7 @@ func (s *schedule) leave(client *scheduledClient) {
 	if client.instance != "" {
 		request.InstanceID = &client.instance
 		if s.one(2) {
-			request.Epoch, client.away = StaticLeaveEpoch, true
+			request.Epoch, client.away = staticLeaveEpoch, true
 		}
 	}
 	s.out(client) // it has given all up before it leaves
@@ -508,7 +508,7 @@ func (s *schedule) settle() {
 		}
 	}
 	described := s.describe()
-	if described.Err == nil && described.State != StateStable && described.State != StateEmpty {
+	if described.Err == nil && described.State != stateStable && described.State != StateEmpty {
 		s.t.Fatalf("the group has settled in state %s", described.State)
 	}
 	s.checkOwners()

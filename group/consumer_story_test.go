@@ -165,7 +165,7 @@ func (s *consumerStory) request(command string, client *consumerClient, at consu
 		s.step(client.name, beat)
 	case "leave":
 		if beat.Epoch = LeaveEpoch; at.text("for", "") != "" {
-			beat.Epoch = StaticLeaveEpoch
+			beat.Epoch = staticLeaveEpoch
 		}
 		s.step(client.name, beat)
 	case "commit":

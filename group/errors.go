@@ -4,8 +4,8 @@ import "errors"
 
 // Errors that answers carry. Every one is for the client; none leaves the machine in doubt.
 var (
-	// ErrRecord is returned by Replay when a record of the log cannot be read.
-	ErrRecord = errors.New("group: a record of the log cannot be read")
+	// errRecord is returned by Replay when a record of the log cannot be read.
+	errRecord = errors.New("group: a record of the log cannot be read")
 	// ErrInvalidGroupID is returned when a group id is empty where it must not be.
 	ErrInvalidGroupID = errors.New("group: the group id is not valid")
 	// ErrGroupNotFound is returned when there is no group of that id.

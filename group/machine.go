@@ -88,7 +88,7 @@ func (m *Machine) Replay(record coord.Record) error {
 	defer m.measure()
 	version, ok := keyVersion(record.Key)
 	if !ok {
-		return fmt.Errorf("%w: a key of %d bytes", ErrRecord, len(record.Key))
+		return fmt.Errorf("%w: a key of %d bytes", errRecord, len(record.Key))
 	}
 	switch {
 	case version <= keyOffsetCommitMax:

@@ -90,7 +90,7 @@ func (m *Machine) expireOffsetsOf(c call, g *group) {
 // mayDeleteOffsets says whether nobody in the group, which has members, needs its offsets for a topic. What those read who are still
 // joining a classic group is known when all have: they may have been away a moment, and have had nothing to commit for long.
 func (g *group) mayDeleteOffsets(topic string) bool {
-	if g.classic != nil && g.classic.state != StateStable {
+	if g.classic != nil && g.classic.state != stateStable {
 		return false
 	}
 	members := g.membership()

@@ -452,7 +452,7 @@ func TestARecordThatCannotBeReadStopsLoading(t *testing.T) {
 		"half a value":    {Key: key, Value: []byte{0, 3, 0, 0}},
 		"a later version": {Key: key, Value: []byte{0, 9}},
 	} {
-		if err := New(&Config{}, image).Replay(record); !errors.Is(err, ErrRecord) {
+		if err := New(&Config{}, image).Replay(record); !errors.Is(err, errRecord) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -209,7 +209,7 @@ func (g *shareGroup) state() string {
 	if g.isEmpty() {
 		return StateEmpty
 	}
-	return StateStable
+	return stateStable
 }
 
 // The methods of membership. A share group has no committed offsets.

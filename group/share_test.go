@@ -170,11 +170,11 @@ func TestShareRecordsMatchTheFixture(t *testing.T) {
 		value, _ := hex.DecodeString(strings.Fields(line)[1])
 		r.log = append(r.log, coord.Record{Key: key, Value: value})
 		for size := range len(value) {
-			wantError(t, "a truncated value", New(r.config, r.image).Replay(coord.Record{Key: key, Value: value[:size]}), ErrRecord)
+			wantError(t, "a truncated value", New(r.config, r.image).Replay(coord.Record{Key: key, Value: value[:size]}), errRecord)
 		}
 	}
 	r.restart()
-	if got, want := r.shareStates(), (&ShareStates{State: StateStable, Members: 1, Topics: []string{"jobs", "mail"}, States: []ShareState{s}}); !reflect.DeepEqual(got, want) {
+	if got, want := r.shareStates(), (&ShareStates{State: stateStable, Members: 1, Topics: []string{"jobs", "mail"}, States: []ShareState{s}}); !reflect.DeepEqual(got, want) {
 		t.Fatalf("loaded %+v, want %+v", got, want)
 	}
 	p, err = share.Restore(s.Snapshot)

@@ -157,6 +157,6 @@ func TestShareTopicMatchesTheFixture(t *testing.T) {
 		t.Fatalf("the record differs from the fixture (%v):\n%s", err, written)
 	}
 	for size := range len(record.Value) {
-		wantError(t, "a truncated value", New(r.config, r.image).Replay(coord.Record{Key: record.Key, Value: record.Value[:size]}), ErrRecord)
+		wantError(t, "a truncated value", New(r.config, r.image).Replay(coord.Record{Key: record.Key, Value: record.Value[:size]}), errRecord)
 	}
 }

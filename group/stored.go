@@ -111,18 +111,18 @@ func offsetTombstone(group, topic string, partition int32, nowMillis int64) coor
 // readOffset decodes a record of a committed offset; at is nil when it is a tombstone.
 func readOffset(record coord.Record) (key kmsg.OffsetCommitKey, id meta.TopicID, at *committed, err error) {
 	if err := key.ReadFrom(record.Key); err != nil {
-		return key, id, nil, fmt.Errorf("%w: the key of a committed offset: %w", ErrRecord, err)
+		return key, id, nil, fmt.Errorf("%w: the key of a committed offset: %w", errRecord, err)
 	}
 	if record.Value == nil {
 		return key, id, nil, nil
 	}
 	var value kmsg.OffsetCommitValue
 	if err := value.ReadFrom(record.Value); err != nil {
-		return key, id, nil, fmt.Errorf("%w: the offset of group %q for %s-%d: %w", ErrRecord, key.Group, key.Topic, key.Partition, err)
+		return key, id, nil, fmt.Errorf("%w: the offset of group %q for %s-%d: %w", errRecord, key.Group, key.Topic, key.Partition, err)
 	}
 	if value.Version > valueOffsetCommitTopicID {
 		return key, id, nil, fmt.Errorf("%w: the offset of group %q for %s-%d has version %d of its layout, known are up to %d",
-			ErrRecord, key.Group, key.Topic, key.Partition, value.Version, valueOffsetCommitTopicID)
+			errRecord, key.Group, key.Topic, key.Partition, value.Version, valueOffsetCommitTopicID)
 	}
 	at = &committed{partition: key.Partition, offset: value.Offset, leaderEpoch: -1, commitMillis: value.CommitTimestamp, metadata: value.Metadata}
 	if value.Version >= valueOffsetCommitPlain {

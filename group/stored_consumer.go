@@ -152,7 +152,7 @@ func (m *Machine) replayConsumer(version int16, record coord.Record) error {
 		part = key.shortText()
 	}
 	if key.failed {
-		return fmt.Errorf("%w: the key of a consumer group, version %d", ErrRecord, version)
+		return fmt.Errorf("%w: the key of a consumer group, version %d", errRecord, version)
 	}
 	if version == keyConsumerPartitionMetadata {
 		return nil
@@ -168,14 +168,14 @@ func (m *Machine) replayConsumer(version int16, record coord.Record) error {
 	// A later version of a value has more tagged fields and nothing else that is new: Kafka evolves these so.
 	value := reader{rest: record.Value}
 	if layout := value.int16(); layout != valueConsumer && !value.failed {
-		return fmt.Errorf("%w: consumer group %q, key version %d: the value has version %d, known is %d", ErrRecord, id, version, layout, valueConsumer)
+		return fmt.Errorf("%w: consumer group %q, key version %d: the value has version %d, known is %d", errRecord, id, version, layout, valueConsumer)
 	}
 	if version == keyConsumerMetadata {
 		g.consumer.epochMillis = record.TimestampMillis
 	}
 	g.consumer.replay(version, part, &value)
 	if value.failed {
-		return fmt.Errorf("%w: consumer group %q, key version %d: the value is cut short", ErrRecord, id, version)
+		return fmt.Errorf("%w: consumer group %q, key version %d: the value is cut short", errRecord, id, version)
 	}
 	return nil
 }

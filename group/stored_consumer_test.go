@@ -101,7 +101,7 @@ func TestConsumerRecordsOfOthers(t *testing.T) {
 	}
 	for length := range len(record.Value) - 1 {
 		cut := coord.Record{Key: record.Key, Value: record.Value[:length]}
-		if err := New(testConfig(), newTestTopics().image).Replay(cut); length > 0 && !errors.Is(err, ErrRecord) {
+		if err := New(testConfig(), newTestTopics().image).Replay(cut); length > 0 && !errors.Is(err, errRecord) {
 			t.Errorf("a value cut to %d bytes is read: %v", length, err)
 		}
 	}
@@ -110,7 +110,7 @@ func TestConsumerRecordsOfOthers(t *testing.T) {
 		{Key: record.Key, Value: append([]byte{0, 9}, record.Value[2:]...)},
 		{Key: record.Key, Value: []byte{0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f}},
 	} {
-		if err := m.Replay(damaged); !errors.Is(err, ErrRecord) {
+		if err := m.Replay(damaged); !errors.Is(err, errRecord) {
 			t.Errorf("%x, %x: %v", damaged.Key, damaged.Value, err)
 		}
 	}

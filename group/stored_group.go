@@ -83,7 +83,7 @@ func (g *classicGroup) stored() []byte {
 func (m *Machine) replayClassic(record coord.Record) error {
 	var key kmsg.GroupMetadataKey
 	if err := key.ReadFrom(record.Key); err != nil {
-		return fmt.Errorf("%w: the key of a group's metadata: %w", ErrRecord, err)
+		return fmt.Errorf("%w: the key of a group's metadata: %w", errRecord, err)
 	}
 	if record.Value == nil {
 		if g := m.group(key.Group); g != nil {
@@ -94,10 +94,10 @@ func (m *Machine) replayClassic(record coord.Record) error {
 	}
 	var value kmsg.GroupMetadataValue
 	if err := value.ReadFrom(record.Value); err != nil {
-		return fmt.Errorf("%w: the metadata of group %q: %w", ErrRecord, key.Group, err)
+		return fmt.Errorf("%w: the metadata of group %q: %w", errRecord, key.Group, err)
 	}
 	if value.Version < 0 || value.Version > valueGroupMetadataMax {
-		return fmt.Errorf("%w: the metadata of group %q has version %d of its layout, known are up to %d", ErrRecord, key.Group, value.Version, valueGroupMetadataMax)
+		return fmt.Errorf("%w: the metadata of group %q has version %d of its layout, known are up to %d", errRecord, key.Group, value.Version, valueGroupMetadataMax)
 	}
 	g := m.makeGroup(key.Group)
 	g.classic, g.consumer, g.streams = m.restoreClassic(g, &value), nil, nil
@@ -129,7 +129,7 @@ func (m *Machine) restoreClassic(g *group, value *kmsg.GroupMetadataValue) *clas
 		}
 	}
 	if len(classic.members) > 0 {
-		classic.state = StateStable
+		classic.state = stateStable
 	}
 	if value.Leader == nil {
 		classic.leader = nil // see loaded

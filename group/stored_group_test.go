@@ -91,7 +91,7 @@ func TestEveryVersionOfAGroupsRecordIsRead(t *testing.T) {
 		if version < 3 {
 			staticID = ""
 		}
-		if g.state != StateStable || g.generation != 7 || g.leaderID() != "b" || g.protocol != "range" || len(g.members) != 2 {
+		if g.state != stateStable || g.generation != 7 || g.leaderID() != "b" || g.protocol != "range" || len(g.members) != 2 {
 			t.Errorf("version %d: %s", version, storyGroup(m))
 		}
 		if one := g.members[1]; one.rebalanceTimeoutMillis != rebalance || one.instanceID != staticID || string(one.assignment) != "b" || string(one.metadata("range")) != "who" {
@@ -112,7 +112,7 @@ func TestAGroupsRecordThatCannotBeReadIsAnError(t *testing.T) {
 		"a later version":   {Key: groupMetadataKey("g"), Value: value.AppendTo(nil)},
 	} {
 		m := New(&Config{}, meta.NewImage())
-		if err := m.Replay(record); !errors.Is(err, ErrRecord) {
+		if err := m.Replay(record); !errors.Is(err, errRecord) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -130,7 +130,7 @@ func TestAGroupThatIsTooLargeIsNotStored(t *testing.T) {
 	if got := s.out.String(); !strings.Contains(got, "a syncs: UNKNOWN_SERVER_ERROR") || strings.Contains(got, "record:") {
 		t.Errorf("%.300s", got)
 	}
-	if g := s.machine.group("g").classic; g.state != StatePreparingRebalance || g.history.running().Cause != CauseGroupNotStored {
+	if g := s.machine.group("g").classic; g.state != statePreparingRebalance || g.history.running().Cause != CauseGroupNotStored {
 		t.Errorf("%s, because of %s", g.state, g.history.running().Cause)
 	}
 }

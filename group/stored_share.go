@@ -139,14 +139,14 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		s.Topic, s.Partition, page.ID = [16]byte(key.take(16)), key.int32(), key.int64()
 	}
 	if key.failed {
-		return fmt.Errorf("%w: a key of a share group", ErrRecord)
+		return fmt.Errorf("%w: a key of a share group", errRecord)
 	}
 	if record.Value == nil {
 		m.replayShareTombstone(version, id, name, &s, page)
 		return nil
 	}
 	if layout := value.int16(); layout != valueShare {
-		return fmt.Errorf("%w: a record of share group %q has version %d, and only %d is known", ErrRecord, id, layout, valueShare)
+		return fmt.Errorf("%w: a record of share group %q has version %d, and only %d is known", errRecord, id, layout, valueShare)
 	}
 	g := m.makeShareGroup(id)
 	switch version {
@@ -179,7 +179,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		g.putState(s)
 	}
 	if value.failed {
-		return fmt.Errorf("%w: a record of share group %q with key version %d", ErrRecord, id, version)
+		return fmt.Errorf("%w: a record of share group %q with key version %d", errRecord, id, version)
 	}
 	return nil
 }

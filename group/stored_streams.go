@@ -74,7 +74,7 @@ func (m *Machine) replayStreams(version int16, record coord.Record) error {
 		memberID = key.shortText()
 	}
 	if key.failed {
-		return fmt.Errorf("%w: a key of a streams group", ErrRecord)
+		return fmt.Errorf("%w: a key of a streams group", errRecord)
 	}
 	if g := m.group(id); g != nil && g.streams != nil {
 		if member := g.streams.members[memberID]; member != nil {
@@ -92,7 +92,7 @@ func (m *Machine) replayStreams(version int16, record coord.Record) error {
 		return nil
 	}
 	if layout := value.int16(); layout != valueStreams {
-		return fmt.Errorf("%w: a record of streams group %q has version %d, and only %d is known", ErrRecord, id, layout, valueStreams)
+		return fmt.Errorf("%w: a record of streams group %q has version %d, and only %d is known", errRecord, id, layout, valueStreams)
 	}
 	switch g := m.makeStreamsGroup(id); version {
 	case keyStreamsGroup:
@@ -104,7 +104,7 @@ func (m *Machine) replayStreams(version int16, record coord.Record) error {
 		g.add(memberID, value.streamsMember())
 	}
 	if value.tags(nil); value.failed {
-		return fmt.Errorf("%w: a record of streams group %q with key version %d", ErrRecord, id, version)
+		return fmt.Errorf("%w: a record of streams group %q with key version %d", errRecord, id, version)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (r *StreamsHeartbeat) sender() sender {
 
 // check validates the request without regard to the group.
 func (r *StreamsHeartbeat) check(m *Machine) error {
-	if err := r.sender().checkStrictly(StaticLeaveEpoch); err != nil {
+	if err := r.sender().checkStrictly(staticLeaveEpoch); err != nil {
 		return err
 	}
 	switch joins := r.Epoch == JoinEpoch; {
@@ -33,7 +33,7 @@ func (r *StreamsHeartbeat) check(m *Machine) error {
 		return invalidRequest("a joining member needs a rebalance timeout")
 	case joins && (r.Owned == nil || r.Owned.count() > 0):
 		return invalidRequest("a joining member must send empty task lists")
-	case r.Epoch == StaticLeaveEpoch && r.InstanceID == nil:
+	case r.Epoch == staticLeaveEpoch && r.InstanceID == nil:
 		return invalidRequest("only a static member can leave temporarily")
 	case r.Endpoint != nil && len(r.Endpoint.Host) > streamsNameBytesMax, r.ProcessID != nil && len(*r.ProcessID) > streamsNameBytesMax:
 		return invalidRequest(fmt.Sprintf("the endpoint host or the process id is longer than %d bytes", streamsNameBytesMax))

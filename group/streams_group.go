@@ -164,11 +164,11 @@ func (g *streamsGroup) state() string {
 	case !g.resolved.Ready():
 		return StateNotReady
 	case g.epoch > g.assignmentEpoch:
-		return StateAssigning
+		return stateAssigning
 	case slices.ContainsFunc(g.order, func(member *streamsMember) bool { return !g.isReconciled(member) }):
-		return StateReconciling
+		return stateReconciling
 	}
-	return StateStable
+	return stateStable
 }
 
 func (g *streamsGroup) isEmpty() bool { return len(g.order) == 0 }

@@ -15,7 +15,7 @@ import (
 // timeout are unchanged since the last heartbeat.
 type StreamsHeartbeat struct {
 	GroupID, MemberID string
-	// Epoch is that of the last response, JoinEpoch, LeaveEpoch or StaticLeaveEpoch.
+	// Epoch is that of the last response, JoinEpoch, LeaveEpoch or staticLeaveEpoch.
 	Epoch                         int32
 	EndpointsEpoch                int32
 	InstanceID, RackID, ProcessID *string
@@ -120,7 +120,7 @@ func (g *streamsGroup) leave(c call, member *streamsMember, epoch int32) {
 		return
 	}
 	to := member.streamsMemberState
-	to.epoch, to.state, to.revoking = StaticLeaveEpoch, memberStable, StreamsTasks{}
+	to.epoch, to.state, to.revoking = staticLeaveEpoch, memberStable, StreamsTasks{}
 	g.update(c, member, to)
 }
 

@@ -73,7 +73,7 @@ func (p *StreamsProfile) zone(keys []string) (zone string, missing []string) {
 // streamsMemberState is stored as one record. Its slices and maps are replaced, never modified.
 type streamsMemberState struct {
 	StreamsProfile
-	// epoch is StaticLeaveEpoch while a static member is away. A member that missed a response sends previous.
+	// epoch is staticLeaveEpoch while a static member is away. A member that missed a response sends previous.
 	epoch, previous            int32
 	state                      memberState
 	target, assigned, revoking StreamsTasks
@@ -90,7 +90,7 @@ type streamsMember struct {
 }
 
 func (m *streamsMember) memberID() string    { return m.id }
-func (m *streamsMember) isReplaceable() bool { return m.epoch == StaticLeaveEpoch }
+func (m *streamsMember) isReplaceable() bool { return m.epoch == staticLeaveEpoch }
 
 func (m *streamsMember) bytes() int {
 	return memberHeldBytes + len(m.id) + m.StreamsProfile.bytes() + entryHeldBytes*(len(m.offsets)+len(m.endOffsets))

@@ -106,7 +106,7 @@ func disturbThread(r streamsRig, random *rand.Rand, th *modelThread) {
 		}
 	case n < 89: // restart, with or without leaving
 		if th.epoch = LeaveEpoch; th.instance != nil {
-			th.epoch = StaticLeaveEpoch
+			th.epoch = staticLeaveEpoch
 		}
 		if n > 83 {
 			r.send(th.request())
@@ -145,7 +145,7 @@ func TestStreamsModel(t *testing.T) {
 				r.pass(1000)
 			}
 			active, copies := checkThreads(r, threads)
-			if d := r.describe(); d.State != StateStable || active != int(r.machine.partitionCount("in"))+4 || copies-active != 4*(len(processes)-1) {
+			if d := r.describe(); d.State != stateStable || active != int(r.machine.partitionCount("in"))+4 || copies-active != 4*(len(processes)-1) {
 				t.Fatalf("%d active tasks in %d copies after settling: %+v", active, copies, d)
 			}
 			for _, th := range threads {

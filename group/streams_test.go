@@ -90,7 +90,7 @@ func TestStreamsAssignmentDelays(t *testing.T) {
 
 func TestStreamsShutdownLastsUntilAllHaveStopped(t *testing.T) {
 	r := newStreamsRig(t)
-	join, leave := streamsJoin("a"), streamsBeat("a", StaticLeaveEpoch, nil)
+	join, leave := streamsJoin("a"), streamsBeat("a", staticLeaveEpoch, nil)
 	join.InstanceID, leave.InstanceID, join.Shutdown = new("i"), new("i"), true
 	r.send(join)
 	r.restart()
@@ -198,7 +198,7 @@ func TestStreamsFixture(t *testing.T) {
 		value, _ := hex.DecodeString(pair[1])
 		r.log = append(r.log, coord.Record{Key: key, Value: value})
 		for n := range value {
-			wantError(t, "truncated value", New(r.config, r.image).Replay(coord.Record{Key: key, Value: value[:n]}), ErrRecord)
+			wantError(t, "truncated value", New(r.config, r.image).Replay(coord.Record{Key: key, Value: value[:n]}), errRecord)
 		}
 	}
 	if r.restart(); !reflect.DeepEqual(r.describe(), want) {

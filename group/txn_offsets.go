@@ -235,7 +235,7 @@ func (m *Machine) expireTransactions(c call) (more bool) {
 
 func (m *Machine) replayTransaction(kind int16, r coord.Record) error {
 	if len(r.Key) < txnKeyBytes {
-		return fmt.Errorf("%w: a transaction key of %d bytes", ErrRecord, len(r.Key))
+		return fmt.Errorf("%w: a transaction key of %d bytes", errRecord, len(r.Key))
 	}
 	id := int64(binary.BigEndian.Uint64(r.Key[2:]))
 	t := m.makeTxn(id)
@@ -260,7 +260,7 @@ func (m *Machine) replayTransaction(kind int16, r coord.Record) error {
 			t.pending[name] = p
 		}
 		if _, err := binary.Decode(r.Value, binary.BigEndian, &t.txnHeader); err != nil {
-			return fmt.Errorf("%w: the transaction of producer %d: %w", ErrRecord, id, err)
+			return fmt.Errorf("%w: the transaction of producer %d: %w", errRecord, id, err)
 		}
 	}
 	return nil

@@ -153,7 +153,7 @@ func TestTruncatedTransactionRecordsStopTheLoad(t *testing.T) {
 	r.commitIn(Transaction{7, 0, 1}, 1, nil)
 	for _, stored := range r.log {
 		for _, record := range []coord.Record{{Key: stored.Key[:5], Value: stored.Value}, {Key: stored.Key, Value: stored.Value[:5]}} {
-			if err := r.machine.Replay(record); !errors.Is(err, ErrRecord) {
+			if err := r.machine.Replay(record); !errors.Is(err, errRecord) {
 				t.Errorf("replay of %x, %x: %v", record.Key, record.Value, err)
 			}
 		}

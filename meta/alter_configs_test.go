@@ -167,7 +167,7 @@ func TestASnapshotOfFormat1IsRead(t *testing.T) {
 	if err != nil || again[2] != 2 {
 		t.Fatalf("format %d, %v", again[2], err)
 	}
-	if delta := Diff(image, back); !delta.Empty() {
+	if delta := Diff(image, back); !delta.empty() {
 		t.Errorf("it goes on as something else: %+v", delta)
 	}
 }

@@ -48,7 +48,7 @@ func (c *change) apply(command Command) (Result, error) {
 		return c.formatCluster(format)
 	}
 	if c.next.ClusterID == "" {
-		return nil, ErrNotFormatted
+		return nil, errNotFormatted
 	}
 	if err := c.admit(command); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (c *change) formatCluster(command FormatCluster) (Result, error) {
 		return nil, fmt.Errorf("%w: the cluster id is empty", ErrInvalidRequest)
 	}
 	c.next.ClusterID = command.ClusterID
-	return FormatClusterResult{}, nil
+	return formatClusterResult{}, nil
 }
 
 // startBroker grants the broker one leader epoch for everything it leads.
@@ -212,7 +212,7 @@ func (c *change) removeTombstones(command RemoveTombstones) (Result, error) {
 	}
 	c.next.tombstones = slices.DeleteFunc(tombstones, func(t *Tombstone) bool { return t == nil })
 	slices.SortFunc(c.delta.TombstonesRemoved, compareLogIDs)
-	return RemoveTombstonesResult{Removed: len(c.delta.TombstonesRemoved)}, nil
+	return removeTombstonesResult{Removed: len(c.delta.TombstonesRemoved)}, nil
 }
 
 func (c *change) allocateProducerIDs(command AllocateProducerIDs) (Result, error) {
@@ -225,7 +225,7 @@ func (c *change) allocateProducerIDs(command AllocateProducerIDs) (Result, error
 	}
 	first := c.next.nextProducerID
 	if first > math.MaxInt64-ProducerIDBlockSize {
-		return nil, ErrProducerIDsExhausted
+		return nil, errProducerIDsExhausted
 	}
 	c.next.nextProducerID = first + ProducerIDBlockSize
 	return AllocateProducerIDsResult{First: first, Count: ProducerIDBlockSize}, nil

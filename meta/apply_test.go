@@ -74,7 +74,7 @@ func (c *cluster) topic(name string) *Topic {
 
 func TestNothingHappensBeforeTheClusterIsFormatted(t *testing.T) {
 	c := &cluster{t: t, image: NewImage()}
-	if _, err := c.apply(StartBroker{ID: 1}); !errors.Is(err, ErrNotFormatted) {
+	if _, err := c.apply(StartBroker{ID: 1}); !errors.Is(err, errNotFormatted) {
 		t.Errorf("got %v", err)
 	}
 	c.must(FormatCluster{ClusterID: "cluster"})
@@ -104,7 +104,7 @@ func TestProducerIDBlocksFollowEachOther(t *testing.T) {
 		t.Errorf("an unknown broker: got %v", err)
 	}
 	c.image.nextProducerID = math.MaxInt64 - 10
-	if _, err := c.apply(AllocateProducerIDs{Broker: 1, BrokerEpoch: c.image.brokers[0].Epoch}); !errors.Is(err, ErrProducerIDsExhausted) {
+	if _, err := c.apply(AllocateProducerIDs{Broker: 1, BrokerEpoch: c.image.brokers[0].Epoch}); !errors.Is(err, errProducerIDsExhausted) {
 		t.Errorf("at the end of all ids: got %v", err)
 	}
 }
@@ -169,7 +169,7 @@ func TestTombstonesWaitForEveryReplica(t *testing.T) {
 		removed int
 		left    bool
 	}{{2, 0, true}, {2, 0, true}, {3, 0, true}, {1, 1, false}, {1, 0, false}} {
-		result := c.must(RemoveTombstones{Broker: step.broker, LogIDs: []LogID{id, {1}}}).(RemoveTombstonesResult)
+		result := c.must(RemoveTombstones{Broker: step.broker, LogIDs: []LogID{id, {1}}}).(removeTombstonesResult)
 		if result.Removed != step.removed || c.image.Tombstoned(id) != step.left {
 			t.Errorf("after broker %d: %d removed, tombstone there: %t", step.broker, result.Removed, c.image.Tombstoned(id))
 		}
@@ -376,7 +376,7 @@ func checkImage(t *rapid.T, image *Image) {
 	if !bytes.Equal(AppendImage(nil, image), AppendImage(nil, restored)) {
 		t.Fatal("a snapshot does not restore the image")
 	}
-	if delta := Diff(image, restored); !delta.Empty() {
+	if delta := Diff(image, restored); !delta.empty() {
 		t.Fatalf("a snapshot restores something else: %+v", delta)
 	}
 }

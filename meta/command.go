@@ -104,12 +104,12 @@ func (t *NewTopic) Draw(random io.Reader, partitions int) error {
 		return err
 	}
 	var err error
-	if t.ID, err = DrawTopicID(random); err != nil {
+	if t.ID, err = drawTopicID(random); err != nil {
 		return err
 	}
 	t.LogIDs = make([]LogID, partitions)
 	for i := range t.LogIDs {
-		if t.LogIDs[i], err = DrawLogID(random); err != nil {
+		if t.LogIDs[i], err = drawLogID(random); err != nil {
 			return err
 		}
 	}

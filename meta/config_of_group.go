@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// GroupIDBytesMax bounds the id of a group that has configurations, and GroupsWithConfigsMax how many have some.
+// groupIDBytesMax bounds the id of a group that has configurations, and groupsWithConfigsMax how many have some.
 const (
-	GroupIDBytesMax      = 1024
-	GroupsWithConfigsMax = 10_000
+	groupIDBytesMax      = 1024
+	groupsWithConfigsMax = 10_000
 )
 
 // GroupConfigs are the configurations that were set on one group. A group need not exist to have some. Immutable.
@@ -84,10 +84,10 @@ func (i *Image) checkGroup(group string) error {
 	switch {
 	case group == "":
 		return fmt.Errorf("%w: default group resources are not allowed", ErrInvalidRequest)
-	case len(group) > GroupIDBytesMax:
-		return fmt.Errorf("%w: the group id is longer than %d bytes", ErrInvalidRequest, GroupIDBytesMax)
-	case len(i.groupConfigs) >= GroupsWithConfigsMax && i.GroupConfigs(group) == nil:
-		return fmt.Errorf("%w: limit of %d groups with configuration overrides reached", ErrInvalidRequest, GroupsWithConfigsMax)
+	case len(group) > groupIDBytesMax:
+		return fmt.Errorf("%w: the group id is longer than %d bytes", ErrInvalidRequest, groupIDBytesMax)
+	case len(i.groupConfigs) >= groupsWithConfigsMax && i.GroupConfigs(group) == nil:
+		return fmt.Errorf("%w: limit of %d groups with configuration overrides reached", ErrInvalidRequest, groupsWithConfigsMax)
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func TestConfigurationsOfGroupsAreChecked(t *testing.T) {
 		{ofGroup("g", set("consumer.heartbeat.interval.ms", "15000")), nil},
 		{ofGroup("g", set("session.timeout.ms", "50000")), ErrInvalidConfig},
 		{ofGroup("", set("consumer.session.timeout.ms", "50000")), ErrInvalidRequest},
-		{ofGroup(strings.Repeat("g", GroupIDBytesMax+1), set("consumer.session.timeout.ms", "50000")), ErrInvalidRequest},
+		{ofGroup(strings.Repeat("g", groupIDBytesMax+1), set("consumer.session.timeout.ms", "50000")), ErrInvalidRequest},
 	} {
 		if err := check(row.alteration); !errors.Is(err, row.want) {
 			t.Errorf("%q %+v: %v, want %v", row.alteration.Group, row.alteration.Changes, err, row.want)

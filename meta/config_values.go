@@ -219,7 +219,7 @@ type TopicConfig struct {
 	CompressionLevel         int     // compression.<type>.level; 0 for a type without levels
 	DecompressedRecordMax    int64   // max.decompressed.message.bytes; 0 is no limit
 	Tier                     TierConfig
-	// MirroredBelow is the leader epoch below which batches come from a mirror's source: 0, a promotion epoch or AllEpochs.
+	// MirroredBelow is the leader epoch below which batches come from a mirror's source: 0, a promotion epoch or allEpochs.
 	MirroredBelow int32
 	// DeleteHeld and CompactHeld say that the cleanup.policy of another broker lacks that policy, so it removes nothing.
 	DeleteHeld, CompactHeld bool

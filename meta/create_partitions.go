@@ -43,7 +43,7 @@ func (m *MorePartitions) Draw(random io.Reader, present int) error {
 	m.LogIDs = make([]LogID, added)
 	for i := range m.LogIDs {
 		var err error
-		if m.LogIDs[i], err = DrawLogID(random); err != nil {
+		if m.LogIDs[i], err = drawLogID(random); err != nil {
 			return err
 		}
 	}

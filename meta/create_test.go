@@ -123,7 +123,7 @@ func TestATopicNamedTwiceIsRefusedTwice(t *testing.T) {
 func TestDrawnIDsAreSoundAndReadBack(t *testing.T) {
 	source := random(5)
 	for range 1000 {
-		id, err := DrawTopicID(source)
+		id, err := drawTopicID(source)
 		if err != nil || id.IsZero() || id.String()[0] == '-' || len(id.String()) != 22 {
 			t.Fatalf("id %s: %v", id, err)
 		}
@@ -131,7 +131,7 @@ func TestDrawnIDsAreSoundAndReadBack(t *testing.T) {
 			t.Fatalf("id %s reads back as %x: %v", id, back, err)
 		}
 	}
-	if _, err := DrawLogID(strings.NewReader("short")); err == nil {
+	if _, err := drawLogID(strings.NewReader("short")); err == nil {
 		t.Error("an id was drawn from too little")
 	}
 }

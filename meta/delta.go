@@ -29,9 +29,9 @@ type Delta struct {
 	GroupConfigsChanged []string
 }
 
-// Empty reports whether nothing but the index, or what only the controller looks
+// empty reports whether nothing but the index, or what only the controller looks
 // at, changed.
-func (d *Delta) Empty() bool {
+func (d *Delta) empty() bool {
 	return len(d.TopicsCreated) == 0 && len(d.TopicsDeleted) == 0 && len(d.TopicsChanged) == 0 &&
 		len(d.BrokersChanged) == 0 && len(d.TombstonesRemoved) == 0 && len(d.BrokerConfigsChanged) == 0 &&
 		len(d.GroupConfigsChanged) == 0

@@ -202,7 +202,7 @@ type SkipProducerIDs struct {
 
 func (command SkipProducerIDs) apply(c *change) (Result, error) {
 	if c.next.nextProducerID > math.MaxInt64-int64(command.Count) {
-		return nil, ErrProducerIDsExhausted
+		return nil, errProducerIDsExhausted
 	}
 	c.next.nextProducerID += int64(command.Count)
 	c.recordRestart()

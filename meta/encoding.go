@@ -83,7 +83,7 @@ func AppendCommand(dst []byte, command Command) []byte {
 }
 
 // DecodeCommand reads a frame that AppendCommand wrote. It returns
-// ErrNewerFormat or a *CorruptionError; the command holds no reference to data.
+// ErrNewerFormat or a *corruptionError; the command holds no reference to data.
 func DecodeCommand(data []byte) (Command, error) {
 	kind, version, err := openFrame("command", data)
 	if err != nil {
@@ -128,16 +128,16 @@ func frameSum(frame []byte) uint32 {
 func openFrame(what string, data []byte) (kind, version byte, err error) {
 	switch {
 	case len(data) < frameHeader:
-		return 0, 0, &CorruptionError{What: what, Offset: len(data), Cause: "it is truncated"}
+		return 0, 0, &corruptionError{What: what, Offset: len(data), Cause: "it is truncated"}
 	case string(data[:2]) != frameMagic:
-		return 0, 0, &CorruptionError{What: what, Offset: 0, Cause: fmt.Sprintf("it begins with %q, not %q", data[:2], frameMagic)}
+		return 0, 0, &corruptionError{What: what, Offset: 0, Cause: fmt.Sprintf("it begins with %q, not %q", data[:2], frameMagic)}
 	case binary.LittleEndian.Uint32(data[4:]) != frameSum(data):
 		// Before the version: a flipped bit must not read as "upgrade".
-		return 0, 0, &CorruptionError{What: what, Offset: 4, Cause: "its checksum does not match"}
+		return 0, 0, &corruptionError{What: what, Offset: 4, Cause: "its checksum does not match"}
 	case data[2] > frameVersion:
 		return 0, 0, fmt.Errorf("%w: the %s has format %d, this version reads up to %d; %s", ErrNewerFormat, what, data[2], frameVersion, versionsAdvice)
 	case data[2] == 0:
-		return 0, 0, &CorruptionError{What: what, Offset: 2, Cause: "there is no format 0"}
+		return 0, 0, &corruptionError{What: what, Offset: 2, Cause: "there is no format 0"}
 	}
 	return data[3], data[2], nil
 }

@@ -57,7 +57,7 @@ func AppendImage(dst []byte, image *Image) []byte {
 }
 
 // DecodeImage reads a frame that AppendImage wrote. It returns ErrNewerFormat
-// or a *CorruptionError; the image holds no reference to data.
+// or a *corruptionError; the image holds no reference to data.
 func DecodeImage(data []byte) (*Image, error) {
 	kind, version, err := openFrame("snapshot", data)
 	if err != nil {

@@ -57,12 +57,12 @@ type decoder struct {
 	version byte // of the frame
 	data    []byte
 	at      int
-	err     *CorruptionError
+	err     *corruptionError
 }
 
 func (d *decoder) fail(cause string) {
 	if d.err == nil {
-		d.err = &CorruptionError{What: d.what, Offset: d.at, Cause: cause}
+		d.err = &corruptionError{What: d.what, Offset: d.at, Cause: cause}
 	}
 	d.at = len(d.data)
 }

@@ -104,7 +104,7 @@ func TestAnyFlippedBitAndAnyCutIsFound(t *testing.T) {
 		for bit := range len(frame) * 8 {
 			damaged := bytes.Clone(frame)
 			damaged[bit/8] ^= 1 << (bit % 8)
-			var corruption *CorruptionError
+			var corruption *corruptionError
 			if err := decode(damaged); !errors.As(err, &corruption) || corruption.What != what {
 				t.Fatalf("%s with bit %d flipped: %v", what, bit, err)
 			}

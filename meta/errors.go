@@ -36,15 +36,15 @@ var (
 	ErrUnknownBroker = errors.New("meta: unknown broker")
 	// ErrStaleBroker is returned when a broker speaks for an older start of itself.
 	ErrStaleBroker = errors.New("meta: stale broker epoch")
-	// ErrNotFormatted is returned for any command before FormatCluster.
-	ErrNotFormatted = errors.New("meta: the cluster is not formatted")
+	// errNotFormatted is returned for any command before FormatCluster.
+	errNotFormatted = errors.New("meta: the cluster is not formatted")
 	// ErrAlreadyFormatted is returned for a second FormatCluster.
 	ErrAlreadyFormatted = errors.New("meta: the cluster is already formatted")
 	// ErrEpochsExhausted is returned when no leader epoch is left above the
 	// highest one known, which only corrupt input can bring about.
 	ErrEpochsExhausted = errors.New("meta: leader epochs are exhausted")
-	// ErrProducerIDsExhausted is returned when every producer id was given away.
-	ErrProducerIDsExhausted = errors.New("meta: producer ids are exhausted")
+	// errProducerIDsExhausted is returned when every producer id was given away.
+	errProducerIDsExhausted = errors.New("meta: producer ids are exhausted")
 )
 
 // Errors of the commands that manage a cluster.
@@ -67,26 +67,26 @@ var (
 
 // Errors of stored data.
 var (
-	// ErrCorrupt is what every *CorruptionError unwraps to.
+	// ErrCorrupt is what every *corruptionError unwraps to.
 	ErrCorrupt = errors.New("meta: stored metadata is corrupt")
 	// ErrNewerFormat is returned for data that a newer version of this program wrote.
 	ErrNewerFormat = errors.New("meta: metadata was written by a newer version of Ringlog")
 )
 
-// CorruptionError says where stored bytes are not what was written.
-type CorruptionError struct {
+// corruptionError says where stored bytes are not what was written.
+type corruptionError struct {
 	What   string // "command", "snapshot"
 	Offset int    // byte in it
 	Cause  string
 }
 
 // Error says what, where and why.
-func (e *CorruptionError) Error() string {
+func (e *corruptionError) Error() string {
 	return fmt.Sprintf("meta: %s is corrupt at byte %d: %s", e.What, e.Offset, e.Cause)
 }
 
 // Unwrap returns ErrCorrupt.
-func (e *CorruptionError) Unwrap() error { return ErrCorrupt }
+func (e *corruptionError) Unwrap() error { return ErrCorrupt }
 
 // ConfigError says which configuration is refused and why.
 type ConfigError struct {

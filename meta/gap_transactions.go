@@ -20,7 +20,7 @@ const kindRecordGapOutcomes commandKind = 118
 // withTransactions returns the earlier transactions and the command's.
 func (command RecordGaps) withTransactions(earlier []GapTransaction) []GapTransaction {
 	all := slices.Concat(earlier, command.Transactions)
-	if len(all) > GapsMax {
+	if len(all) > gapsMax {
 		all = slices.DeleteFunc(all, func(t GapTransaction) bool { return t.Last < command.Start })
 	}
 	return all

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// GapsMax bounds Partition.Gaps, Partition.GapMarkers and Partition.GapTransactions.
-const GapsMax = 16384
+// gapsMax bounds Partition.Gaps, Partition.GapMarkers and Partition.GapTransactions.
+const gapsMax = 16384
 
 // Gap is a range of offsets [From, To) that an operator has given up. Records that were written there up to the leader
 // epoch Epoch are no longer part of the partition. Later ones follow a truncation, and are.
@@ -71,13 +71,13 @@ func (command RecordGaps) apply(c *change) (Result, error) {
 			gaps = append(slices.DeleteFunc(gaps, func(old Gap) bool { return g.From <= old.From && old.To <= g.To }), g)
 			markers = slices.DeleteFunc(markers, func(old GapMarker) bool { return g.From <= old.Offset && old.Offset < g.To })
 		}
-		if markers = append(markers, command.Markers...); max(len(gaps), len(markers)) > GapsMax {
+		if markers = append(markers, command.Markers...); max(len(gaps), len(markers)) > gapsMax {
 			gaps = slices.DeleteFunc(gaps, func(g Gap) bool { return g.To <= command.Start })
 			markers = slices.DeleteFunc(markers, func(m GapMarker) bool { return m.Offset < command.Start })
 		}
 		transactions := command.withTransactions(p.GapTransactions)
-		if max(len(gaps), len(markers), len(transactions)) > GapsMax {
-			return fmt.Errorf("%w: a partition can have at most %d gaps, and as many transactions that reach into them; delete the first ones with ringlog topic trim", ErrInvalidRequest, GapsMax)
+		if max(len(gaps), len(markers), len(transactions)) > gapsMax {
+			return fmt.Errorf("%w: a partition can have at most %d gaps, and as many transactions that reach into them; delete the first ones with ringlog topic trim", ErrInvalidRequest, gapsMax)
 		}
 		p.Gaps, p.GapMarkers, p.GapTransactions = gaps, markers, transactions
 		return nil

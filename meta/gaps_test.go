@@ -28,7 +28,7 @@ func TestGapsAreRecordedByTheLeaderAndBounded(t *testing.T) {
 	if got := stored.topics[0].Partitions[0].Gaps; !slices.Equal(got, []Gap{{9, 12, 100, 1}, {4, 7, 100, 1}}) {
 		t.Errorf("the snapshot has %v", got)
 	}
-	r.image.topics[0].Partitions[0].Gaps = slices.Repeat([]Gap{{4, 7, 100, 1}}, GapsMax)
+	r.image.topics[0].Partitions[0].Gaps = slices.Repeat([]Gap{{4, 7, 100, 1}}, gapsMax)
 	if err := record(6, Gap{20, 21, 100, 1}); !errors.Is(err, ErrInvalidRequest) {
 		t.Errorf("one gap too many: %v", err)
 	}
@@ -53,7 +53,7 @@ func TestGapMarkersAreReplacedAndBounded(t *testing.T) {
 	if got := stored.topics[0].Partitions[0].GapMarkers; !slices.Equal(got, []GapMarker{{Offset: 4, Commit: true}, {Offset: 7}}) {
 		t.Errorf("the snapshot has %v", got)
 	}
-	many := slices.Repeat([]GapMarker{{Offset: 20}}, GapsMax-1)
+	many := slices.Repeat([]GapMarker{{Offset: 20}}, gapsMax-1)
 	if err := record(4, 20, 21, many...); !errors.Is(err, ErrInvalidRequest) {
 		t.Errorf("one marker too many: %v", err)
 	}
@@ -92,7 +92,7 @@ func TestGapTransactionsAreKeptAndBounded(t *testing.T) {
 	if stored, err := DecodeImage(AppendImage(nil, r.image)); err != nil || !slices.Equal(stored.topics[0].Partitions[0].GapTransactions, []GapTransaction{{Last: 4}}) {
 		t.Errorf("the snapshot lacks the transaction: %v", err)
 	}
-	if full, trimmed := record(4, 7, GapsMax), record(5, 7, GapsMax); !errors.Is(full, ErrInvalidRequest) || trimmed != nil {
+	if full, trimmed := record(4, 7, gapsMax), record(5, 7, gapsMax); !errors.Is(full, ErrInvalidRequest) || trimmed != nil {
 		t.Errorf("one too many: %v; after a trim: %v", full, trimmed)
 	}
 }

@@ -23,8 +23,8 @@ type EndGrowths struct {
 	Index  uint64
 }
 
-// EndGrowthsResult answers EndGrowths.
-type EndGrowthsResult struct {
+// endGrowthsResult answers EndGrowths.
+type endGrowthsResult struct {
 	// Ended counts the growths that no broker has to look at any more.
 	Ended int
 }
@@ -93,7 +93,7 @@ func (c *change) endGrowths(command EndGrowths) (Result, error) {
 	}
 	ended := len(c.next.growths) - len(growths)
 	c.next.growths = growths
-	return EndGrowthsResult{Ended: ended}, nil
+	return endGrowthsResult{Ended: ended}, nil
 }
 
 func compareGrowth(g *Growth, topic TopicID) int { return slices.Compare(g.Topic[:], topic[:]) }
@@ -136,4 +136,4 @@ func decodeGrowths(d *decoder) (growths []*Growth) {
 	return growths
 }
 
-func (EndGrowthsResult) result() {}
+func (endGrowthsResult) result() {}

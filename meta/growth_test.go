@@ -49,7 +49,7 @@ func TestAGrowthStaysUntilEveryCoordinatorIsDone(t *testing.T) {
 	c.must(DeleteTopics{IDs: []TopicID{orders}})
 	expect("the topic is deleted", &Growth{Topic: clicks, From: 1, Index: third, Brokers: []int32{1, 3}})
 	c.must(EndGrowths{Broker: 1, Index: third})
-	if ended := c.must(EndGrowths{Broker: 3, Index: third}).(EndGrowthsResult).Ended; ended != 1 {
+	if ended := c.must(EndGrowths{Broker: 3, Index: third}).(endGrowthsResult).Ended; ended != 1 {
 		t.Errorf("%d growths ended", ended)
 	}
 	expect("all are done")

@@ -47,10 +47,10 @@ func unmarshalID(id, text []byte, decode func(string) ([]byte, error)) error {
 	return nil
 }
 
-// DrawTopicID draws a random (version 4) topic id. Like Kafka it never returns
+// drawTopicID draws a random (version 4) topic id. Like Kafka it never returns
 // a reserved one, nor one whose text begins with '-', which tools would take
 // for an option.
-func DrawTopicID(random io.Reader) (TopicID, error) {
+func drawTopicID(random io.Reader) (TopicID, error) {
 	for {
 		var id TopicID
 		if err := drawUUID(random, id[:]); err != nil {
@@ -62,8 +62,8 @@ func DrawTopicID(random io.Reader) (TopicID, error) {
 	}
 }
 
-// DrawLogID draws a random (version 4) log id.
-func DrawLogID(random io.Reader) (LogID, error) {
+// drawLogID draws a random (version 4) log id.
+func drawLogID(random io.Reader) (LogID, error) {
 	var id LogID
 	if err := drawUUID(random, id[:]); err != nil {
 		return LogID{}, fmt.Errorf("meta: generating a log id: %w", err)
@@ -73,7 +73,7 @@ func DrawLogID(random io.Reader) (LogID, error) {
 
 // DrawClusterID draws a cluster id in Kafka's form.
 func DrawClusterID(random io.Reader) (string, error) {
-	id, err := DrawTopicID(random)
+	id, err := drawTopicID(random)
 	return id.String(), err
 }
 

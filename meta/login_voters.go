@@ -13,51 +13,51 @@ const (
 	kindCloseLoginMinutes  commandKind = 202
 )
 
-// WithdrawnLoginVoter is the ID of a LoginVoter that has no vote, but still counts for the size of a majority.
-const WithdrawnLoginVoter = -1
+// withdrawnLoginVoter is the ID of a loginVoter that has no vote, but still counts for the size of a majority.
+const withdrawnLoginVoter = -1
 
 // loginMinutesMax far exceeds any clock skew, so that clocks that were ahead for hours do not displace the present.
 const loginMinutesMax = 4096
 
-// AssignLoginVoters makes the current voters decide on the Kerberos logins with a timestamp in one minute of Unix time.
+// assignLoginVoters makes the current voters decide on the Kerberos logins with a timestamp in one minute of Unix time.
 // A minute is assigned at most once. The result is an Applied.
-type AssignLoginVoters struct {
+type assignLoginVoters struct {
 	Minute int64
 }
 
-// WithdrawLoginVoter takes a node's vote on all minutes assigned so far, because it has lost records. The result is an Applied.
-type WithdrawLoginVoter struct {
+// withdrawLoginVoter takes a node's vote on all minutes assigned so far, because it has lost records. The result is an Applied.
+type withdrawLoginVoter struct {
 	ID int32
 }
 
-// CloseLoginMinutes rejects all further logins with a timestamp in these minutes. The result is an Applied.
-type CloseLoginMinutes struct {
+// closeLoginMinutes rejects all further logins with a timestamp in these minutes. The result is an Applied.
+type closeLoginMinutes struct {
 	Minutes []int64
 }
 
-// LoginVoter is one incarnation of a member.
-type LoginVoter struct {
+// loginVoter is one incarnation of a member.
+type loginVoter struct {
 	ID          int32
 	Incarnation uint32
 }
 
 type loginMinute struct {
 	minute int64
-	voters []LoginVoter
+	voters []loginVoter
 }
 
 func compareLoginMinute(m loginMinute, minute int64) int { return cmp.Compare(m.minute, minute) }
 
-// LoginVoters returns the voters assigned to a minute, or nil. The slice must not be changed.
-func (i *Image) LoginVoters(minute int64) []LoginVoter {
+// loginVoters returns the voters assigned to a minute, or nil. The slice must not be changed.
+func (i *Image) loginVoters(minute int64) []loginVoter {
 	if at, found := slices.BinarySearchFunc(i.loginMinutes, minute, compareLoginMinute); found {
 		return i.loginMinutes[at].voters
 	}
 	return nil
 }
 
-// LatestLoginMinutes returns the highest assigned minutes, at most 128. Only release 952a6aa assigns any.
-func (i *Image) LatestLoginMinutes() (minutes []int64) {
+// latestLoginMinutes returns the highest assigned minutes, at most 128. Only release 952a6aa assigns any.
+func (i *Image) latestLoginMinutes() (minutes []int64) {
 	const count = 128
 	for _, m := range i.loginMinutes[max(len(i.loginMinutes)-count, 0):] {
 		minutes = append(minutes, m.minute)
@@ -65,10 +65,10 @@ func (i *Image) LatestLoginMinutes() (minutes []int64) {
 	return minutes
 }
 
-func (AssignLoginVoters) kind() commandKind { return kindAssignLoginVoters }
+func (assignLoginVoters) kind() commandKind { return kindAssignLoginVoters }
 
-func (command AssignLoginVoters) apply(c *change) (Result, error) {
-	if c.next.LoginVoters(command.Minute) != nil {
+func (command assignLoginVoters) apply(c *change) (Result, error) {
+	if c.next.loginVoters(command.Minute) != nil {
 		return c.applied(), nil
 	}
 	minutes := c.next.loginMinutes
@@ -81,50 +81,50 @@ func (command AssignLoginVoters) apply(c *change) (Result, error) {
 	assigned := loginMinute{minute: command.Minute}
 	for _, m := range c.next.members {
 		if m.Voter {
-			assigned.voters = append(assigned.voters, LoginVoter{m.ID, m.Incarnation})
+			assigned.voters = append(assigned.voters, loginVoter{m.ID, m.Incarnation})
 		}
 	}
 	c.next.loginMinutes = with(minutes, command.Minute, compareLoginMinute, assigned)
 	return c.applied(), nil
 }
 
-func (command AssignLoginVoters) encode(e *encoder) { e.signed(command.Minute) }
+func (command assignLoginVoters) encode(e *encoder) { e.signed(command.Minute) }
 
-func decodeAssignLoginVoters(d *decoder) Command { return AssignLoginVoters{Minute: d.signed()} }
+func decodeAssignLoginVoters(d *decoder) Command { return assignLoginVoters{Minute: d.signed()} }
 
-func (WithdrawLoginVoter) kind() commandKind { return kindWithdrawLoginVoter }
+func (withdrawLoginVoter) kind() commandKind { return kindWithdrawLoginVoter }
 
-func (command WithdrawLoginVoter) apply(c *change) (Result, error) {
+func (command withdrawLoginVoter) apply(c *change) (Result, error) {
 	minutes := slices.Clone(c.next.loginMinutes)
 	for i, m := range minutes {
-		if at := slices.IndexFunc(m.voters, func(v LoginVoter) bool { return v.ID == command.ID }); at >= 0 {
+		if at := slices.IndexFunc(m.voters, func(v loginVoter) bool { return v.ID == command.ID }); at >= 0 {
 			minutes[i].voters = slices.Clone(m.voters)
-			minutes[i].voters[at] = LoginVoter{ID: WithdrawnLoginVoter}
+			minutes[i].voters[at] = loginVoter{ID: withdrawnLoginVoter}
 		}
 	}
 	c.next.loginMinutes = minutes
 	return c.applied(), nil
 }
 
-func (command WithdrawLoginVoter) encode(e *encoder) { e.signed(int64(command.ID)) }
+func (command withdrawLoginVoter) encode(e *encoder) { e.signed(int64(command.ID)) }
 
-func decodeWithdrawLoginVoter(d *decoder) Command { return WithdrawLoginVoter{ID: d.int32()} }
+func decodeWithdrawLoginVoter(d *decoder) Command { return withdrawLoginVoter{ID: d.int32()} }
 
-func (CloseLoginMinutes) kind() commandKind { return kindCloseLoginMinutes }
+func (closeLoginMinutes) kind() commandKind { return kindCloseLoginMinutes }
 
-func (command CloseLoginMinutes) apply(c *change) (Result, error) {
+func (command closeLoginMinutes) apply(c *change) (Result, error) {
 	minutes := c.next.loginMinutes
 	for _, minute := range command.Minutes {
-		minutes = with(minutes, minute, compareLoginMinute, loginMinute{minute, []LoginVoter{{ID: WithdrawnLoginVoter}}})
+		minutes = with(minutes, minute, compareLoginMinute, loginMinute{minute, []loginVoter{{ID: withdrawnLoginVoter}}})
 	}
 	c.next.loginMinutes = minutes[max(len(minutes)-loginMinutesMax, 0):]
 	return c.applied(), nil
 }
 
-func (command CloseLoginMinutes) encode(e *encoder) { encodeList(e, command.Minutes, e.signed) }
+func (command closeLoginMinutes) encode(e *encoder) { encodeList(e, command.Minutes, e.signed) }
 
 func decodeCloseLoginMinutes(d *decoder) Command {
-	return CloseLoginMinutes{Minutes: decodeList(d, d.signed)}
+	return closeLoginMinutes{Minutes: decodeList(d, d.signed)}
 }
 
 func hasLoginVoters(image *Image) bool { return len(image.loginMinutes) > 0 }
@@ -132,7 +132,7 @@ func hasLoginVoters(image *Image) bool { return len(image.loginMinutes) > 0 }
 func encodeLoginVoters(e *encoder, image *Image) {
 	encodeList(e, image.loginMinutes, func(m loginMinute) {
 		e.signed(m.minute)
-		encodeList(e, m.voters, func(v LoginVoter) {
+		encodeList(e, m.voters, func(v loginVoter) {
 			e.signed(int64(v.ID))
 			e.unsigned(uint64(v.Incarnation))
 		})
@@ -140,6 +140,6 @@ func encodeLoginVoters(e *encoder, image *Image) {
 }
 
 func decodeLoginVoters(d *decoder, image *Image) {
-	voter := func() LoginVoter { return LoginVoter{d.int32(), uint32(d.unsigned())} }
+	voter := func() loginVoter { return loginVoter{d.int32(), uint32(d.unsigned())} }
 	image.loginMinutes = decodeList(d, func() loginMinute { return loginMinute{d.signed(), decodeList(d, voter)} })
 }

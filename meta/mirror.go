@@ -11,14 +11,14 @@ import (
 
 // Limits of mirrors.
 const (
-	// MirrorsMax bounds the mirrors of a cluster.
-	MirrorsMax = 64
+	// mirrorsMax bounds the mirrors of a cluster.
+	mirrorsMax = 64
 	// SourceEpochsMax bounds MirrorPartition.Epochs.
 	SourceEpochsMax = 64
 )
 
-// AllEpochs is TopicConfig.MirroredBelow until the topic is promoted.
-const AllEpochs int32 = math.MaxInt32
+// allEpochs is TopicConfig.MirroredBelow until the topic is promoted.
+const allEpochs int32 = math.MaxInt32
 
 var (
 	// ErrMirrored is returned for a write to a topic that a mirror still copies.
@@ -146,7 +146,7 @@ func (t *Topic) CheckWritable() error {
 
 func (t *Topic) mirroredBelow() int32 {
 	if t.ReadOnly() {
-		return AllEpochs
+		return allEpochs
 	}
 	return t.firstLocalEpoch()
 }

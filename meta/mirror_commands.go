@@ -18,8 +18,8 @@ func (command PutMirror) apply(c *change) (Result, error) {
 		return nil, fmt.Errorf("%w: the source is this cluster", ErrInvalidRequest)
 	case next.ID == 0 && exists:
 		return nil, fmt.Errorf("%w: mirror %s already exists", ErrInvalidRequest, next.Name)
-	case next.ID == 0 && len(c.next.mirrors) >= MirrorsMax:
-		return nil, fmt.Errorf("%w: a cluster has at most %d mirrors", ErrInvalidRequest, MirrorsMax)
+	case next.ID == 0 && len(c.next.mirrors) >= mirrorsMax:
+		return nil, fmt.Errorf("%w: a cluster has at most %d mirrors", ErrInvalidRequest, mirrorsMax)
 	case next.ID == 0:
 		next.ID, next.Paused, next.Stopped, next.Released = c.next.Index, false, false, nil
 	case !exists || old.ID != next.ID || old.SourceClusterID != next.SourceClusterID:

@@ -71,7 +71,7 @@ func TestPromotionFencesEachPhase(t *testing.T) {
 		s := newMirrorScene(t, c)
 		below := func() int32 { return s.topic("m").mirroredBelow() }
 		epochs := func(p *MirrorPartition) { p.Epochs = []SourceEpoch{{3, 10}} }
-		if _, refused := s.image.CheckMorePartitions(s.grow(3)); refused[0] == nil || below() != AllEpochs {
+		if _, refused := s.image.CheckMorePartitions(s.grow(3)); refused[0] == nil || below() != allEpochs {
 			t.Error("a mirrored topic accepts changes")
 		}
 		repeated := s.state(0, epochs)

@@ -114,7 +114,7 @@ func (h *SurvivorHistory) Append(index uint64, command Command) {
 	}
 	h.Image, _, _, _ = Apply(before, index, command)
 	switch command.(type) {
-	case RemoveTombstones, RecordSalvage, AssignLoginVoters: // the survivor proposes these until its process ends
+	case RemoveTombstones, RecordSalvage, assignLoginVoters: // the survivor proposes these until its process ends
 		return
 	}
 	switch fence, fences := command.(FenceBroker); {

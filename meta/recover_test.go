@@ -75,7 +75,7 @@ func TestRecoverMakesOnlyAnInSyncSurvivorEligible(t *testing.T) {
 		"shut down first":              {commands{fencing(1, true), fixedCommand(nil), fencing(2, true)}, false, SurvivorShutDown},
 		"removed a log while stopping": {commands{fencing(1, true), fixedCommand(RemoveTombstones{Broker: 1})}, false, SurvivorShutDown},
 		"salvaged while stopping":      {commands{fencing(1, true), fixedCommand(RecordSalvage{})}, false, SurvivorShutDown},
-		"a login while stopping":       {commands{fencing(1, true), fixedCommand(AssignLoginVoters{})}, false, SurvivorShutDown},
+		"a login while stopping":       {commands{fencing(1, true), fixedCommand(assignLoginVoters{})}, false, SurvivorShutDown},
 		"fenced":                       {commands{fencing(1, false)}, false, SurvivorOutOfSync},
 		"fenced, then shut down":       {commands{fencing(1, false), fencing(1, true)}, false, SurvivorOutOfSync},
 		"the cluster visibly went on":  {commands{fencing(1, true), fixedCommand(DeleteTopics{})}, false, SurvivorOutOfSync},

@@ -1,13 +1,13 @@
 package meta
 
-// Result is what a command answers its proposer: FormatClusterResult,
+// Result is what a command answers its proposer: formatClusterResult,
 // StartBrokerResult, CreateTopicsResult, DeleteTopicsResult,
-// RemoveTombstonesResult, AllocateProducerIDsResult, AlterConfigsResult,
-// CreatePartitionsResult or EndGrowthsResult.
+// removeTombstonesResult, AllocateProducerIDsResult, AlterConfigsResult,
+// CreatePartitionsResult or endGrowthsResult.
 type Result interface{ result() }
 
-// FormatClusterResult answers FormatCluster.
-type FormatClusterResult struct{}
+// formatClusterResult answers FormatCluster.
+type formatClusterResult struct{}
 
 // StartBrokerResult answers StartBroker.
 type StartBrokerResult struct {
@@ -37,8 +37,8 @@ type TopicResult struct {
 	Err   error
 }
 
-// RemoveTombstonesResult answers RemoveTombstones.
-type RemoveTombstonesResult struct {
+// removeTombstonesResult answers RemoveTombstones.
+type removeTombstonesResult struct {
 	// Removed counts the tombstones that no broker needs any more.
 	Removed int
 }
@@ -68,11 +68,11 @@ type CreatePartitionsResult struct {
 	Topics []TopicResult
 }
 
-func (FormatClusterResult) result()       {}
+func (formatClusterResult) result()       {}
 func (StartBrokerResult) result()         {}
 func (CreateTopicsResult) result()        {}
 func (DeleteTopicsResult) result()        {}
-func (RemoveTombstonesResult) result()    {}
+func (removeTombstonesResult) result()    {}
 func (AllocateProducerIDsResult) result() {}
 func (AlterConfigsResult) result()        {}
 func (CreatePartitionsResult) result()    {}

@@ -10,7 +10,7 @@ func (i *Image) TableUses(broker int32) []limits.Use {
 	}
 	return []limits.Use{
 		{Table: limits.Replicas, Used: int64(i.replicas[broker]), Max: PartitionsPerBrokerMax},
-		{Table: limits.GroupConfigs, Used: int64(len(i.groupConfigs)), Max: GroupsWithConfigsMax},
+		{Table: limits.GroupConfigs, Used: int64(len(i.groupConfigs)), Max: groupsWithConfigsMax},
 		{Table: limits.QueueStarts, Used: int64(i.queueStarts.size), Max: queueStartsMax},
 		{Table: limits.DeadLetterSources, Used: int64(sources), Max: copySourcesMax},
 		{Table: limits.ACLs, Used: int64(len(access.ACLs)), Max: accessEntriesMax},

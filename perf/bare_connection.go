@@ -91,7 +91,7 @@ func (c *bareConnection) read() error {
 		size := 4 + int64(binary.BigEndian.Uint32(prefix[:]))
 		if size > int64(len(memory)-4) {
 			c.free <- r
-			return fmt.Errorf("%w: a frame of %d bytes", ErrProtocol, size)
+			return fmt.Errorf("%w: a frame of %d bytes", errProtocol, size)
 		}
 		filled := copy(memory, prefix[:])
 		for filled < int(size) {

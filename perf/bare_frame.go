@@ -39,7 +39,7 @@ func newBareLayout(acks int16, partitions int) *bareLayout {
 // parse finds the correlation id, the partition and the batch of a frame.
 func (l *bareLayout) parse(frame []byte) (correlation uint32, partition int, batch record.Batch, err error) {
 	wrong := func(what string) (uint32, int, record.Batch, error) {
-		return 0, 0, nil, fmt.Errorf("%w: a frame of %d bytes is none of the generator's: %s", ErrProtocol, len(frame), what)
+		return 0, 0, nil, fmt.Errorf("%w: a frame of %d bytes is none of the generator's: %s", errProtocol, len(frame), what)
 	}
 	if len(frame) < l.records+record.HeaderBytes {
 		return wrong("too short")

@@ -50,8 +50,8 @@ type BareServerOptions struct {
 	Disk string `json:"disk"`
 }
 
-// EnsureDefaults fills in what is zero.
-func (o *BareServerOptions) EnsureDefaults() {
+// ensureDefaults fills in what is zero.
+func (o *BareServerOptions) ensureDefaults() {
 	setDefault(&o.Address, "127.0.0.1:0")
 	setDefault(&o.Partitions, 1)
 	setDefault(&o.Durability, Durable)
@@ -105,12 +105,12 @@ const (
 
 // EnsureDefaults fills in what is zero and what follows from the load.
 func (o *BareOptions) EnsureDefaults() {
-	o.Load.EnsureDefaults()
+	o.Load.ensureDefaults()
 	s := &o.Server
 	s.Partitions, s.Durability, s.Acks = o.Partitions, o.Durability, o.Acks
 	s.Connections, s.Depth = o.Connections, o.Depth
 	// A batch is at most BatchBytes, or one record and its framing.
 	s.FrameBytesMax = max(o.BatchBytes, o.RecordBytes) + 64<<10
-	s.EnsureDefaults()
+	s.ensureDefaults()
 	setDefault(&o.StartTimeout, 2*time.Minute)
 }

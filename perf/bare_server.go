@@ -27,7 +27,7 @@ const (
 // flushes them and answers in order. It calls ready with its address once its
 // files are prepared, and serves until ctx ends, which is not an error.
 func BareServer(ctx context.Context, options BareServerOptions, ready func(net.Addr)) (err error) {
-	options.EnsureDefaults()
+	options.ensureDefaults()
 	if err := options.Validate(); err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (c *cluster) targets(ctx context.Context, topic string) ([]target, error) {
 		return nil, fmt.Errorf("perf: metadata of topic %s: %w", topic, err)
 	}
 	if len(reply.Topics) != 1 {
-		return nil, fmt.Errorf("%w: metadata of %d topics where one was asked for", ErrProtocol, len(reply.Topics))
+		return nil, fmt.Errorf("%w: metadata of %d topics where one was asked for", errProtocol, len(reply.Topics))
 	}
 	if err := kerr.ErrorForCode(reply.Topics[0].ErrorCode); err != nil {
 		return nil, fmt.Errorf("perf: metadata of topic %s: %w", topic, err)
@@ -163,7 +163,7 @@ func (c *cluster) createTopic(ctx context.Context, topic string, load *Load, rep
 		return fmt.Errorf("perf: create topic %s: %w", topic, err)
 	}
 	if len(reply.Topics) != 1 {
-		return fmt.Errorf("%w: creation of %d topics where one was asked for", ErrProtocol, len(reply.Topics))
+		return fmt.Errorf("%w: creation of %d topics where one was asked for", errProtocol, len(reply.Topics))
 	}
 	if err := kerr.ErrorForCode(reply.Topics[0].ErrorCode); err != nil {
 		message := ""
@@ -232,7 +232,7 @@ func (c *cluster) listOffsets(ctx context.Context, topic string, partitions []in
 		}
 	}
 	if len(offsets) != len(partitions) {
-		return nil, fmt.Errorf("%w: offsets of %d partitions where %d were asked for", ErrProtocol, len(offsets), len(partitions))
+		return nil, fmt.Errorf("%w: offsets of %d partitions where %d were asked for", errProtocol, len(offsets), len(partitions))
 	}
 	return offsets, nil
 }

@@ -316,7 +316,7 @@ func (p *producer) read() error {
 		}
 		filled = copy(buffer, buffer[used:filled])
 		if filled == len(buffer) {
-			return fmt.Errorf("%w: a reply longer than %d bytes", ErrProtocol, len(buffer))
+			return fmt.Errorf("%w: a reply longer than %d bytes", errProtocol, len(buffer))
 		}
 	}
 	return nil
@@ -331,17 +331,17 @@ func (p *producer) match(b []byte) (used int, err error) {
 	for len(b)-used >= replyPrefixBytes {
 		size := 4 + int64(binary.BigEndian.Uint32(b[used:]))
 		if size < replyPrefixBytes || size > readBufferBytes {
-			return used, fmt.Errorf("%w: a reply of %d bytes", ErrProtocol, size)
+			return used, fmt.Errorf("%w: a reply of %d bytes", errProtocol, size)
 		}
 		if int64(len(b)-used) < size {
 			break
 		}
 		frame := b[used : used+int(size)]
 		if received == p.sent.Load() {
-			return used, fmt.Errorf("%w: a reply to nothing", ErrProtocol)
+			return used, fmt.Errorf("%w: a reply to nothing", errProtocol)
 		}
 		if correlation := binary.BigEndian.Uint32(frame[4:]); correlation != uint32(received) {
-			return used, fmt.Errorf("%w: correlation id %d where %d is due", ErrProtocol, correlation, uint32(received))
+			return used, fmt.Errorf("%w: correlation id %d where %d is due", errProtocol, correlation, uint32(received))
 		}
 		s := &p.slots[received%int64(len(p.slots))]
 		code, ok := s.template.reply.check(frame)

@@ -273,7 +273,7 @@ func (c *consumer) receive(correlation uint32, group []*cursor) (records int64, 
 	}
 	size := int64(binary.BigEndian.Uint32(prefix[:])) - 4
 	if got := binary.BigEndian.Uint32(prefix[4:]); got != correlation || size < 1 || size > math.MaxInt32 {
-		return 0, fmt.Errorf("%w: a fetch reply of %d bytes with correlation id %d where %d is due", ErrProtocol, size, got, correlation)
+		return 0, fmt.Errorf("%w: a fetch reply of %d bytes with correlation id %d where %d is due", errProtocol, size, got, correlation)
 	}
 	if int64(cap(c.reply)) < size {
 		c.reply = make([]byte, size+size/4)
@@ -287,12 +287,12 @@ func (c *consumer) receive(correlation uint32, group []*cursor) (records int64, 
 	reply.SetVersion(c.version)
 	if reply.IsFlexible() {
 		if body[0] != 0 {
-			return 0, fmt.Errorf("%w: fetch reply has tagged header fields", ErrProtocol)
+			return 0, fmt.Errorf("%w: fetch reply has tagged header fields", errProtocol)
 		}
 		body = body[1:]
 	}
 	if err := reply.ReadFrom(body); err != nil {
-		return 0, fmt.Errorf("%w: fetch reply: %w", ErrProtocol, err)
+		return 0, fmt.Errorf("%w: fetch reply: %w", errProtocol, err)
 	}
 	if reply.ErrorCode != 0 {
 		c.errors[errorName(reply.ErrorCode)]++
@@ -306,7 +306,7 @@ func (c *consumer) receive(correlation uint32, group []*cursor) (records int64, 
 			}
 			cursor := find(group, p.Partition)
 			if cursor == nil {
-				return records, fmt.Errorf("%w: fetch reply about partition %d, which was not asked for", ErrProtocol, p.Partition)
+				return records, fmt.Errorf("%w: fetch reply about partition %d, which was not asked for", errProtocol, p.Partition)
 			}
 			n, err := c.walk(cursor, p.RecordBatches)
 			if records += n; err != nil {

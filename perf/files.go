@@ -23,9 +23,9 @@ const filesDirectory = "perf-files"
 
 func fileName(i int) string { return filepath.Join(filesDirectory, fmt.Sprintf("%05d", i)) }
 
-// Perform submits operations and waits for all of them; the error is the first
+// perform submits operations and waits for all of them; the error is the first
 // that one of them had.
-func (p *Preparer) Perform(operations ...*disk.Operation) error {
+func (p *Preparer) perform(operations ...*disk.Operation) error {
 	for _, op := range operations {
 		p.Disk.Submit(op)
 	}
@@ -52,7 +52,7 @@ func (p *Preparer) Perform(operations ...*disk.Operation) error {
 // for, and flushes them all. zeros is aligned memory that is written to recycle.
 // What it returns beside an error was opened and has to be removed.
 func (p *Preparer) Make(count int, fileBytes int64, history History, zeros []byte) (files []disk.File, err error) {
-	if err := p.Perform(&disk.Operation{Kind: disk.MakeDirectory, Path: filesDirectory}); err != nil {
+	if err := p.perform(&disk.Operation{Kind: disk.MakeDirectory, Path: filesDirectory}); err != nil {
 		return nil, fmt.Errorf("perf: prepare files: %w", err)
 	}
 	clear(zeros)
@@ -62,7 +62,7 @@ func (p *Preparer) Make(count int, fileBytes int64, history History, zeros []byt
 		for i := range min(filesTogether, count-first) {
 			opens = append(opens, &disk.Operation{Kind: disk.Open, Path: fileName(first + i), Flags: disk.Create | disk.Truncate})
 		}
-		err := p.Perform(opens...)
+		err := p.perform(opens...)
 		for _, open := range opens {
 			switch {
 			case err == nil:
@@ -78,9 +78,9 @@ func (p *Preparer) Make(count int, fileBytes int64, history History, zeros []byt
 			return files, fmt.Errorf("perf: prepare files: %w", err)
 		}
 	}
-	err = p.Perform(&disk.Operation{Kind: disk.SyncFilesystem, File: files[len(files)-1]})
+	err = p.perform(&disk.Operation{Kind: disk.SyncFilesystem, File: files[len(files)-1]})
 	if err == nil {
-		err = p.Perform(&disk.Operation{Kind: disk.SyncDirectory, Path: filesDirectory})
+		err = p.perform(&disk.Operation{Kind: disk.SyncDirectory, Path: filesDirectory})
 	}
 	return files, err
 }
@@ -91,7 +91,7 @@ func (p *Preparer) fill(files []disk.File, fileBytes int64, history History, zer
 	for _, file := range files {
 		operations = append(operations, &disk.Operation{Kind: disk.Preallocate, File: file, Length: fileBytes})
 	}
-	if err := p.Perform(operations...); err != nil || history != Recycled {
+	if err := p.perform(operations...); err != nil || history != Recycled {
 		return err
 	}
 	const together = 8 // more in flight make the device no faster
@@ -102,14 +102,14 @@ func (p *Preparer) fill(files []disk.File, fileBytes int64, history History, zer
 			operations = append(operations, &disk.Operation{Kind: disk.Write, File: file, Buffer: zeros[:piece:piece], Offset: offset})
 			offset += piece
 			if len(operations) == together {
-				if err := p.Perform(operations...); err != nil {
+				if err := p.perform(operations...); err != nil {
 					return err
 				}
 				operations = operations[:0]
 			}
 		}
 	}
-	return p.Perform(operations...)
+	return p.perform(operations...)
 }
 
 // Remove closes and unlinks what Make opened.
@@ -119,13 +119,13 @@ func (p *Preparer) Remove(files []disk.File) error {
 			return fmt.Errorf("perf: remove files: %w", err)
 		}
 	}
-	return p.Perform(&disk.Operation{Kind: disk.RemoveDirectory, Path: filesDirectory})
+	return p.perform(&disk.Operation{Kind: disk.RemoveDirectory, Path: filesDirectory})
 }
 
 // discard closes and unlinks a file.
 func (p *Preparer) discard(file disk.File, path string) error {
-	if err := p.Perform(&disk.Operation{Kind: disk.Close, File: file}); err != nil {
+	if err := p.perform(&disk.Operation{Kind: disk.Close, File: file}); err != nil {
 		return err
 	}
-	return p.Perform(&disk.Operation{Kind: disk.Unlink, Path: path})
+	return p.perform(&disk.Operation{Kind: disk.Unlink, Path: path})
 }

@@ -142,15 +142,15 @@ func (r *produceReply) decode(frame []byte) (int16, error) {
 	body := frame[replyPrefixBytes:]
 	if reply.IsFlexible() {
 		if len(body) == 0 || body[0] != 0 {
-			return 0, fmt.Errorf("%w: produce reply has tagged header fields", ErrProtocol)
+			return 0, fmt.Errorf("%w: produce reply has tagged header fields", errProtocol)
 		}
 		body = body[1:]
 	}
 	if err := reply.ReadFrom(body); err != nil {
-		return 0, fmt.Errorf("%w: produce reply: %w", ErrProtocol, err)
+		return 0, fmt.Errorf("%w: produce reply: %w", errProtocol, err)
 	}
 	if len(reply.Topics) != 1 || len(reply.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("%w: produce reply is not about the one partition that was sent", ErrProtocol)
+		return 0, fmt.Errorf("%w: produce reply is not about the one partition that was sent", errProtocol)
 	}
 	return reply.Topics[0].Partitions[0].ErrorCode, nil
 }

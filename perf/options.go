@@ -19,8 +19,8 @@ var (
 	// ErrVersion is returned when the broker speaks no version of a request
 	// that the load generator speaks too.
 	ErrVersion = errors.New("perf: no common version")
-	// ErrProtocol is returned when a reply is not what the protocol allows.
-	ErrProtocol = errors.New("perf: unexpected reply")
+	// errProtocol is returned when a reply is not what the protocol allows.
+	errProtocol = errors.New("perf: unexpected reply")
 )
 
 // Durability is what an acknowledgement stands for.
@@ -88,13 +88,13 @@ type Load struct {
 // seldom what is meant.)
 func NewLoad() Load {
 	l := Load{Acks: -1}
-	l.EnsureDefaults()
+	l.ensureDefaults()
 	l.Duration = 10 * time.Second
 	return l
 }
 
-// EnsureDefaults fills in what is zero, but for Acks, where 0 has a meaning.
-func (l *Load) EnsureDefaults() {
+// ensureDefaults fills in what is zero, but for Acks, where 0 has a meaning.
+func (l *Load) ensureDefaults() {
 	setDefault(&l.RecordBytes, 1024)
 	setDefault(&l.BatchBytes, 64<<10)
 	setDefault(&l.Connections, 4)
@@ -162,7 +162,7 @@ type ProduceOptions struct {
 
 // EnsureDefaults fills in what is zero.
 func (o *ProduceOptions) EnsureDefaults() {
-	o.Load.EnsureDefaults()
+	o.Load.ensureDefaults()
 	if len(o.Brokers) == 0 {
 		o.Brokers = []string{"127.0.0.1:9092"}
 	}

@@ -185,7 +185,7 @@ func (c *Controller) Ready(ctx context.Context) error {
 func (c *Controller) Failed() <-chan struct{} { return c.stopped }
 
 // Err returns why the controller ended: nil while it runs and after Close,
-// else an error that is ErrFailed.
+// else an error that is errFailed.
 func (c *Controller) Err() error {
 	select {
 	case <-c.stopped:
@@ -214,8 +214,8 @@ func (c *Controller) ProposeInTerm(ctx context.Context, term uint64, command met
 	}
 	encoded := raftnode.Encode(command)
 	encoded.Term = term
-	if size := len(encoded.Data) - envelopeBytes; size > CommandBytesMax {
-		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, CommandBytesMax)
+	if size := len(encoded.Data) - envelopeBytes; size > commandBytesMax {
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, commandBytesMax)
 	}
 	select {
 	case c.slots <- struct{}{}:

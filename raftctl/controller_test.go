@@ -376,7 +376,7 @@ func TestACallerWhoGivesUpIsToldThatTheOutcomeIsOpen(t *testing.T) {
 
 func TestACommandThatIsTooLargeIsRefused(t *testing.T) {
 	c := startFresh(t, t.TempDir())
-	_, err := c.Propose(t.Context(), meta.StartBroker{ID: 1, Host: string(make([]byte, CommandBytesMax))})
+	_, err := c.Propose(t.Context(), meta.StartBroker{ID: 1, Host: string(make([]byte, commandBytesMax))})
 	if !errors.Is(err, ErrTooLarge) {
 		t.Errorf("got %v", err)
 	}

@@ -39,7 +39,7 @@ func TestOpenRefusesWhatIsNotItsOwn(t *testing.T) {
 	}{
 		"another cluster":    {func(o *Options) { o.ClusterID = "another" }, ErrWrongCluster},
 		"another broker":     {func(o *Options) { o.NodeID = 2 }, ErrWrongNode},
-		"create over it":     {func(o *Options) { o.Create = true }, ErrExists},
+		"create over it":     {func(o *Options) { o.Create = true }, errExists},
 		"no broker id":       {func(o *Options) { o.NodeID = -1 }, nil},
 		"not a voter":        {func(o *Options) { o.Voters = []int32{2, 3, 4}; o.Transport = discard{} }, nil},
 		"no transport":       {func(o *Options) { o.Voters = []int32{1, 2, 3} }, nil},
@@ -86,10 +86,10 @@ func TestOpenRefusesANewerFormat(t *testing.T) {
 	}
 	defer c.Close()
 	<-c.Failed()
-	if err := c.Err(); !errors.Is(err, ErrNewerFormat) || !errors.Is(err, ErrFailed) {
+	if err := c.Err(); !errors.Is(err, ErrNewerFormat) || !errors.Is(err, errFailed) {
 		t.Errorf("a newer command: got %v", err)
 	}
-	if _, err := c.Propose(t.Context(), meta.DeleteTopics{}); !errors.Is(err, ErrFailed) {
+	if _, err := c.Propose(t.Context(), meta.DeleteTopics{}); !errors.Is(err, errFailed) {
 		t.Errorf("a failed controller answers %v", err)
 	}
 }

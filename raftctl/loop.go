@@ -39,7 +39,7 @@ func (c *Controller) run() {
 	defer logqueue.FlushOnPanic()
 	err := c.runUntilStopped()
 	if err != nil {
-		c.err = fmt.Errorf("%w: %w", ErrFailed, err)
+		c.err = fmt.Errorf("%w: %w", errFailed, err)
 		c.log.Error("metadata controller has failed; the present metadata stays in force, nothing can be changed until restart", "error", err)
 	}
 	close(c.stopped)

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// VotersMax is how large a quorum may be: five survive the loss of two.
-	VotersMax = 5
-	// CommandBytesMax bounds one encoded command; a CreateTopics at its limit of partitions is
+	// votersMax is how large a quorum may be: five survive the loss of two.
+	votersMax = 5
+	// commandBytesMax bounds one encoded command; a CreateTopics at its limit of partitions is
 	// a twentieth of it.
-	CommandBytesMax = 8 << 20
+	commandBytesMax = 8 << 20
 	// envelopeBytes precede each command in the log.
 	envelopeBytes = raftnode.EnvelopeBytes
 	// proposalsMax bounds the commands that are proposed and not yet answered.
@@ -91,8 +91,8 @@ func (o Options) withDefaults() (Options, error) {
 	if o.ClusterID == "" {
 		fault("the cluster id is empty")
 	}
-	if len(o.Voters) > VotersMax {
-		fault("%d voters, more than %d", len(o.Voters), VotersMax)
+	if len(o.Voters) > votersMax {
+		fault("%d voters, more than %d", len(o.Voters), votersMax)
 	}
 	o.Voters = slices.Sorted(slices.Values(o.Voters))
 	if len(slices.Compact(slices.Clone(o.Voters))) != len(o.Voters) || o.Voters[0] < 0 {

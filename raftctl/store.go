@@ -97,7 +97,7 @@ type store struct {
 func createStore(dir string, who identity, initial snapshot) (err error) {
 	path := filepath.Join(dir, fileName)
 	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("%w: %s", ErrExists, path)
+		return fmt.Errorf("%w: %s", errExists, path)
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("raftctl: creating metadata: %w", err)
 	}

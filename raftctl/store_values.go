@@ -139,7 +139,7 @@ func decodeSnapshot(value []byte) (snapshot, error) {
 		return snapshot{}, err
 	}
 	s := snapshot{at: position{index: numbers[0], term: numbers[1]}}
-	if numbers[2] == 0 || numbers[2] > VotersMax+1 { // one more while a voter is being replaced
+	if numbers[2] == 0 || numbers[2] > votersMax+1 { // one more while a voter is being replaced
 		return snapshot{}, fmt.Errorf("it has %d voters", numbers[2])
 	}
 	if s.voters, rest, err = uvarints(rest, int(numbers[2])); err != nil {

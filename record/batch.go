@@ -80,29 +80,29 @@ func (b Batch) Magic() int8 { return int8(b[magicAt]) }
 // CRC is the CRC-32C that the batch claims for the bytes from its attributes on.
 func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[crcAt:]) }
 
-// Attributes returns the raw attribute bits.
-func (b Batch) Attributes() int16 { return int16(binary.BigEndian.Uint16(b[attributesAt:])) }
+// attributes returns the raw attribute bits.
+func (b Batch) attributes() int16 { return int16(binary.BigEndian.Uint16(b[attributesAt:])) }
 
 // Codec is how the records are compressed; it may be one that is not Known.
-func (b Batch) Codec() Codec { return Codec(b.Attributes() & codecMask) }
+func (b Batch) Codec() Codec { return Codec(b.attributes() & codecMask) }
 
 // LogAppendTime reports whether MaxTimestamp is the broker's time of append
 // and the timestamp of every record (KIP-32). If not, timestamps are the
 // producer's.
-func (b Batch) LogAppendTime() bool { return b.Attributes()&bitLogAppendTime != 0 }
+func (b Batch) LogAppendTime() bool { return b.attributes()&bitLogAppendTime != 0 }
 
 // Transactional reports whether the batch is part of a transaction.
-func (b Batch) Transactional() bool { return b.Attributes()&bitTransactional != 0 }
+func (b Batch) Transactional() bool { return b.attributes()&bitTransactional != 0 }
 
 // Control reports whether the batch holds a control record, which is for
 // brokers and clients and never handed to an application.
-func (b Batch) Control() bool { return b.Attributes()&bitControl != 0 }
+func (b Batch) Control() bool { return b.attributes()&bitControl != 0 }
 
 // DeleteHorizon returns the time in milliseconds from which on compaction may
 // drop the tombstones and markers of the batch, when compaction has set one
 // (KIP-534). It is stored in place of the base timestamp.
 func (b Batch) DeleteHorizon() (millis int64, ok bool) {
-	if b.Attributes()&bitDeleteHorizon == 0 {
+	if b.attributes()&bitDeleteHorizon == 0 {
 		return NoTimestamp, false
 	}
 	return b.BaseTimestamp(), true
@@ -164,7 +164,7 @@ func (b Batch) SetLeaderEpoch(epoch int32) {
 // SetLogAppendTime makes millis the timestamp of every record (KIP-32) and
 // computes the CRC anew, which reads the whole batch.
 func (b Batch) SetLogAppendTime(millis int64) {
-	b.setAttributes(b.Attributes() | bitLogAppendTime)
+	b.setAttributes(b.attributes() | bitLogAppendTime)
 	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(millis))
 	b.UpdateCRC()
 }
@@ -182,7 +182,7 @@ func (b Batch) SetMaxTimestamp(millis int64) {
 // SetCreateTime is SetMaxTimestamp that also clears the LogAppendTime attribute.
 func (b Batch) SetCreateTime(maxMillis int64) {
 	if b.LogAppendTime() {
-		b.setAttributes(b.Attributes() &^ bitLogAppendTime)
+		b.setAttributes(b.attributes() &^ bitLogAppendTime)
 		b.UpdateCRC()
 	}
 	b.SetMaxTimestamp(maxMillis)

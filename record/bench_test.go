@@ -54,7 +54,7 @@ func BenchmarkValidate(b *testing.B) {
 			b.Run(fmt.Sprintf("codec=%v/%s", codec, shape.name), func(b *testing.B) {
 				batch := shaped(b, codec, shape.add)
 				var v Validator
-				rules := DefaultRules(noon)
+				rules := defaultRules(noon)
 				result, err := v.Validate(batch, &rules)
 				if err != nil {
 					b.Fatal(err)

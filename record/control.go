@@ -40,9 +40,9 @@ func (r *Record) ControlType() (kind ControlType, ok bool) {
 	return ControlType(binary.BigEndian.Uint16(r.Key[2:])), true
 }
 
-// CoordinatorEpoch returns the epoch of the coordinator that wrote the marker
+// coordinatorEpoch returns the epoch of the coordinator that wrote the marker
 // that ends a transaction; ok is false when the value is no such marker.
-func (r *Record) CoordinatorEpoch() (epoch int32, ok bool) {
+func (r *Record) coordinatorEpoch() (epoch int32, ok bool) {
 	if len(r.Value) < endTransactionSize {
 		return 0, false
 	}

@@ -113,7 +113,7 @@ func TestBuilderAgreesWithTheGeneratedCodec(t *testing.T) {
 		if !bytes.Equal(ours, theirs) {
 			t.Fatalf("ours and theirs differ:\n%x\n%x", ours, theirs)
 		}
-		rules := DefaultRules(noon)
+		rules := defaultRules(noon)
 		var v Validator
 		if _, err := v.Validate(theirs, &rules); err != nil {
 			t.Fatal(err)

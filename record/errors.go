@@ -15,16 +15,16 @@ var (
 	// ErrCorrupt is matched by every CorruptError. In Kafka: CORRUPT_MESSAGE.
 	ErrCorrupt = errors.New("record: batch is corrupt")
 
-	// ErrLength is the cause when the length of a batch is impossible, or is
+	// errLength is the cause when the length of a batch is impossible, or is
 	// not that of the bytes given.
-	ErrLength = errors.New("record: wrong batch length")
+	errLength = errors.New("record: wrong batch length")
 
 	// ErrChecksum is the cause when the CRC-32C does not match.
 	ErrChecksum = errors.New("record: checksum mismatch")
 
-	// ErrHeader is the cause when header fields contradict each other in a
+	// errHeader is the cause when header fields contradict each other in a
 	// way that no producer or compaction leaves behind.
-	ErrHeader = errors.New("record: impossible batch header")
+	errHeader = errors.New("record: impossible batch header")
 
 	// ErrUnsupportedMagic is returned for every format but 2. Produce from
 	// version 3 on allows no other (in Kafka: INVALID_RECORD).
@@ -38,24 +38,24 @@ var (
 	// code of its own, and returned when a record cannot be read.
 	ErrInvalidRecord = errors.New("record: invalid record")
 
-	// ErrNoBatch is returned when a produced partition has no bytes.
-	ErrNoBatch = fmt.Errorf("%w: no batch", ErrInvalidRecord)
+	// errNoBatch is returned when a produced partition has no bytes.
+	errNoBatch = fmt.Errorf("%w: no batch", ErrInvalidRecord)
 
-	// ErrManyBatches is returned when bytes follow the first batch: from
+	// errManyBatches is returned when bytes follow the first batch: from
 	// version 3 on a producer sends exactly one for each partition.
-	ErrManyBatches = fmt.Errorf("%w: more than one batch", ErrInvalidRecord)
+	errManyBatches = fmt.Errorf("%w: more than one batch", ErrInvalidRecord)
 
-	// ErrRecordCount is returned when the number of records, the last offset
+	// errRecordCount is returned when the number of records, the last offset
 	// delta and the offset deltas of the records do not agree, or are zero.
-	ErrRecordCount = fmt.Errorf("%w: wrong record count", ErrInvalidRecord)
+	errRecordCount = fmt.Errorf("%w: wrong record count", ErrInvalidRecord)
 
-	// ErrControlBatch is returned when a client sends what only brokers
+	// errControlBatch is returned when a client sends what only brokers
 	// write: a control batch or one with a delete horizon.
-	ErrControlBatch = fmt.Errorf("%w: control batch from a client", ErrInvalidRecord)
+	errControlBatch = fmt.Errorf("%w: control batch from a client", ErrInvalidRecord)
 
-	// ErrProducerState is returned when producer id, epoch, sequence and the
+	// errProducerState is returned when producer id, epoch, sequence and the
 	// transactional bit contradict each other.
-	ErrProducerState = fmt.Errorf("%w: inconsistent producer fields", ErrInvalidRecord)
+	errProducerState = fmt.Errorf("%w: inconsistent producer fields", ErrInvalidRecord)
 
 	// ErrKeyMissing is returned when a record for a compacted topic has no key.
 	ErrKeyMissing = fmt.Errorf("%w: no key", ErrInvalidRecord)
@@ -81,7 +81,7 @@ var (
 // CorruptError says that bytes are no batch. It matches ErrCorrupt and its Cause.
 type CorruptError struct {
 	Position int   // of the field or byte that is wrong, from the start of the bytes given
-	Cause    error // ErrLength, ErrChecksum, ErrHeader or ErrUnsupportedMagic
+	Cause    error // errLength, ErrChecksum, errHeader or ErrUnsupportedMagic
 	Detail   string
 }
 

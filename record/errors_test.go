@@ -9,7 +9,7 @@ import (
 // are pinned.
 func TestErrorsSayWhatIsWrongAndWhere(t *testing.T) {
 	good := build(t, BuilderOptions{}, 3)
-	compacted := DefaultRules(noon)
+	compacted := defaultRules(noon)
 	compacted.KeysRequired = true
 	var b Builder
 	b.Reset(BuilderOptions{})

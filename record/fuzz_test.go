@@ -42,7 +42,7 @@ func FuzzBatch(f *testing.F) {
 			rest = next
 		}
 
-		rules := DefaultRules(noon)
+		rules := defaultRules(noon)
 		rules.DecompressedBytesMax = fuzzLimit
 		rules.TimestampAfterMaxMillis = math.MaxInt64
 		var v Validator
@@ -71,7 +71,7 @@ func readBounded(batch Batch) {
 		for _, ok := headers.Next(); ok; _, ok = headers.Next() {
 		}
 		r.Record().ControlType()
-		r.Record().CoordinatorEpoch()
+		r.Record().coordinatorEpoch()
 	}
 }
 

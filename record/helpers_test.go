@@ -70,7 +70,7 @@ func put64(at int, v int64) func(Batch) {
 }
 
 func validate(b []byte) error {
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	return validateWith(b, &rules)
 }
 

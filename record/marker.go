@@ -12,6 +12,6 @@ func (b Batch) Marker() (kind ControlType, coordinatorEpoch int32, ok bool) {
 		return 0, 0, false
 	}
 	kind, hasKind := r.Record().ControlType()
-	coordinatorEpoch, ok = r.Record().CoordinatorEpoch()
+	coordinatorEpoch, ok = r.Record().coordinatorEpoch()
 	return kind, coordinatorEpoch, ok && hasKind && (kind == ControlAbort || kind == ControlCommit)
 }

@@ -77,7 +77,7 @@ func TestLargeRecordsAreCheckedAsSmallOnes(t *testing.T) {
 
 // A compacted topic refuses a large record without a key, and only that.
 func TestLargeRecordsHaveKeysOrNone(t *testing.T) {
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	rules.KeysRequired = true
 	for name, payload := range largeRecords(t) {
 		compressed, err := Compress(nil, CodecZstd, payload)
@@ -98,7 +98,7 @@ func TestLargeRecordsHaveKeysOrNone(t *testing.T) {
 // come out, costs no more than its decompressor does; it once cost its size
 // three times over for each producer.
 func TestABombInOneRecordStaysInTheWindow(t *testing.T) {
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	rules.DecompressedBytesMax = 16 << 20
 	payload := appendVarint(nil, 100<<20) // the length, believed by nobody
 	payload = append(payload, 0, 0, 0, 1)

@@ -180,7 +180,7 @@ func TestControlRecords(t *testing.T) {
 		b.AppendEndTransaction(noon, kind, 31)
 		batch := finish(t, &b)
 		if !batch.Control() || !batch.Transactional() || batch.RecordCount() != 1 {
-			t.Errorf("attributes %x, %d records", batch.Attributes(), batch.RecordCount())
+			t.Errorf("attributes %x, %d records", batch.attributes(), batch.RecordCount())
 		}
 		var r Reader
 		r.Reset(batch)
@@ -188,7 +188,7 @@ func TestControlRecords(t *testing.T) {
 			t.Fatal(r.Err())
 		}
 		got, ok := r.Record().ControlType()
-		epoch, epochOK := r.Record().CoordinatorEpoch()
+		epoch, epochOK := r.Record().coordinatorEpoch()
 		if got != kind || !ok || epoch != 31 || !epochOK {
 			t.Errorf("type %d, %v, coordinator epoch %d, %v", got, ok, epoch, epochOK)
 		}
@@ -204,7 +204,7 @@ func TestControlRecords(t *testing.T) {
 		if _, ok := r.ControlType(); ok {
 			t.Errorf("%s: passes for a control record", name)
 		}
-		if _, ok := r.CoordinatorEpoch(); ok {
+		if _, ok := r.coordinatorEpoch(); ok {
 			t.Errorf("%s: has a coordinator epoch", name)
 		}
 	}

@@ -17,7 +17,7 @@ type Rules struct {
 	// TimestampBeforeMaxMillis and TimestampAfterMaxMillis bound how far a
 	// record's timestamp may lie before and after NowMillis
 	// (message.timestamp.before.max.ms and .after.max.ms, KIP-937). Zero
-	// allows nothing but now; see DefaultRules.
+	// allows nothing but now; see defaultRules.
 	TimestampBeforeMaxMillis int64
 	TimestampAfterMaxMillis  int64
 
@@ -41,9 +41,9 @@ type Rules struct {
 	IgnoreTimestampType bool
 }
 
-// DefaultRules returns the rules of a topic with Kafka's defaults: any past
+// defaultRules returns the rules of a topic with Kafka's defaults: any past
 // timestamp, none more than an hour ahead.
-func DefaultRules(nowMillis int64) Rules {
+func defaultRules(nowMillis int64) Rules {
 	return Rules{
 		NowMillis:                nowMillis,
 		TimestampBeforeMaxMillis: math.MaxInt64,
@@ -82,23 +82,23 @@ func (r *Rules) checkHeader(b Batch) error {
 	case codec == CodecZstd && zstdWindow(b.Payload()) > zstdClientWindowMax:
 		return invalid(ErrDecompress, "zstd window of %d bytes exceeds the %d that clients can decode", zstdWindow(b.Payload()), zstdClientWindowMax)
 	case b.Control():
-		return invalid(ErrControlBatch, "the control bit is set")
-	case b.Attributes()&bitDeleteHorizon != 0:
-		return invalid(ErrControlBatch, "the delete horizon bit is set")
+		return invalid(errControlBatch, "the control bit is set")
+	case b.attributes()&bitDeleteHorizon != 0:
+		return invalid(errControlBatch, "the delete horizon bit is set")
 	case b.LogAppendTime() && !r.IgnoreTimestampType:
 		return invalid(ErrInvalidTimestamp, "a producer must not set the timestamp type to LogAppendTime")
 	case b.RecordCount() <= 0:
-		return invalid(ErrRecordCount, "the header counts %d records", b.RecordCount())
+		return invalid(errRecordCount, "the header counts %d records", b.RecordCount())
 	case int64(b.LastOffsetDelta())+1 != int64(b.RecordCount()):
-		return invalid(ErrRecordCount, "the header counts %d records and its last offset delta is %d", b.RecordCount(), b.LastOffsetDelta())
+		return invalid(errRecordCount, "the header counts %d records and its last offset delta is %d", b.RecordCount(), b.LastOffsetDelta())
 	case codec == CodecNone && int(b.RecordCount()) > len(b.Payload())/recordBytesMin:
-		return invalid(ErrRecordCount, "the header counts %d records in %d bytes", b.RecordCount(), len(b.Payload()))
+		return invalid(errRecordCount, "the header counts %d records in %d bytes", b.RecordCount(), len(b.Payload()))
 	case b.HasProducerID() && b.BaseSequence() < 0:
-		return invalid(ErrProducerState, "producer id %d comes with base sequence %d", b.ProducerID(), b.BaseSequence())
+		return invalid(errProducerState, "producer id %d comes with base sequence %d", b.ProducerID(), b.BaseSequence())
 	case b.HasProducerID() && b.ProducerEpoch() < 0:
-		return invalid(ErrProducerState, "producer id %d comes with epoch %d", b.ProducerID(), b.ProducerEpoch())
+		return invalid(errProducerState, "producer id %d comes with epoch %d", b.ProducerID(), b.ProducerEpoch())
 	case b.Transactional() && !b.HasProducerID():
-		return invalid(ErrProducerState, "a transactional batch has no producer id")
+		return invalid(errProducerState, "a transactional batch has no producer id")
 	}
 	return nil
 }

@@ -155,7 +155,7 @@ func TestScanLeavesWhatIsRefused(t *testing.T) {
 			}
 			payload = append(appendVarint(payload, int32(len(body))), body...)
 		}
-		rules := DefaultRules(noon)
+		rules := defaultRules(noon)
 		if accepted := agree(t, wrap(CodecNone, 40, payload), &rules); accepted != c.good {
 			t.Errorf("%s: accepted is %t", name, accepted)
 		}
@@ -165,7 +165,7 @@ func TestScanLeavesWhatIsRefused(t *testing.T) {
 // Of records with the same timestamp the first one carries the largest.
 func TestScanNamesTheFirstOfEqualTimestamps(t *testing.T) {
 	var v Validator
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	got, err := v.Validate(shaped(t, CodecNone, shapes[0].add), &rules)
 	if err != nil || got.MaxTimestamp != noon || got.MaxTimestampDelta != 0 {
 		t.Errorf("timestamp %d at offset delta %d, %v", got.MaxTimestamp, got.MaxTimestampDelta, err)
@@ -176,7 +176,7 @@ func TestScanNamesTheFirstOfEqualTimestamps(t *testing.T) {
 func TestScanTakesCommonBatches(t *testing.T) {
 	for _, shape := range shapes {
 		var v Validator
-		rules := DefaultRules(noon + 100_000)
+		rules := defaultRules(noon + 100_000)
 		batch := shaped(t, CodecNone, shape.add)
 		if err := v.Start(batch, &rules); err != nil {
 			t.Fatal(err)

@@ -179,7 +179,7 @@ func (v *Validator) resume() (done bool, err error) {
 	case err != nil:
 		return false, v.fail(err)
 	case !ended:
-		return false, invalid(ErrRecordCount, "bytes follow the %d records that the header counts", count)
+		return false, invalid(errRecordCount, "bytes follow the %d records that the header counts", count)
 	case v.refused != nil:
 		return false, v.refused
 	}
@@ -215,7 +215,7 @@ func (v *Validator) pieceAhead() int64 {
 func (v *Validator) checkRecord() error {
 	r := &v.record
 	if int(r.OffsetDelta) != v.index {
-		return invalid(ErrRecordCount, "record %d has offset delta %d", v.index, r.OffsetDelta)
+		return invalid(errRecordCount, "record %d has offset delta %d", v.index, r.OffsetDelta)
 	}
 	if v.rules.KeysRequired && r.Key == nil {
 		v.refuse(ErrKeyMissing, "a compacted topic cannot take a record without a key")
@@ -256,12 +256,12 @@ func (v *Validator) fail(err error) error { return recordFailure(v.index, err) }
 
 // errTruncated is the cause for a produced batch that is shorter than it claims. It also matches
 // ErrInvalidRecord, because sending the same bytes again cannot help.
-var errTruncated = fmt.Errorf("%w (%w)", ErrLength, ErrInvalidRecord)
+var errTruncated = fmt.Errorf("%w (%w)", errLength, ErrInvalidRecord)
 
 // onlyBatch returns the one batch that records must be.
 func onlyBatch(records []byte) (Batch, error) {
 	if len(records) == 0 {
-		return nil, invalid(ErrNoBatch, "the partition has no bytes")
+		return nil, invalid(errNoBatch, "the partition has no bytes")
 	}
 	// The magic stands at the same place in all formats, and the old ones are
 	// told apart from damage.
@@ -275,7 +275,7 @@ func onlyBatch(records []byte) (Batch, error) {
 	case err != nil:
 		return nil, err
 	case len(rest) != 0:
-		return nil, invalid(ErrManyBatches, "%d bytes follow the first batch", len(rest))
+		return nil, invalid(errManyBatches, "%d bytes follow the first batch", len(rest))
 	}
 	return batch, nil
 }

@@ -20,7 +20,7 @@ func TestWhatClientsSendIsAccepted(t *testing.T) {
 			} {
 				b := build(t, options, count)
 				sent := bytes.Clone(b)
-				rules := DefaultRules(noon)
+				rules := defaultRules(noon)
 				var v Validator
 				got, err := v.Validate(b, &rules)
 				if err != nil {
@@ -73,10 +73,10 @@ func TestWhatIsWrongWithTheFrameIsRefused(t *testing.T) {
 		bytes []byte
 		want  error
 	}{
-		"null":                     {nil, ErrNoBatch},
-		"empty":                    {[]byte{}, ErrNoBatch},
-		"two batches":              {append(bytes.Clone(good), good...), ErrManyBatches},
-		"a batch and some bytes":   {append(bytes.Clone(good), 1, 2, 3), ErrManyBatches},
+		"null":                     {nil, errNoBatch},
+		"empty":                    {[]byte{}, errNoBatch},
+		"two batches":              {append(bytes.Clone(good), good...), errManyBatches},
+		"a batch and some bytes":   {append(bytes.Clone(good), 1, 2, 3), errManyBatches},
 		"magic 0":                  {changed(good, func(b Batch) { b[magicAt] = 0 }), ErrUnsupportedMagic},
 		"magic 1":                  {changed(good, func(b Batch) { b[magicAt] = 1 }), ErrUnsupportedMagic},
 		"magic 1, a small message": {changed(good, func(b Batch) { b[magicAt] = 1 })[:30], ErrUnsupportedMagic},
@@ -101,21 +101,21 @@ func TestWhatIsWrongWithTheHeaderIsRefused(t *testing.T) {
 		batch Batch
 		want  error
 	}{
-		"no records":               {changed(good, put32(recordCountAt, 0)), ErrRecordCount},
-		"negative records":         {changed(good, put32(recordCountAt, -3)), ErrRecordCount},
-		"more than the offsets":    {changed(good, put32(recordCountAt, 4)), ErrRecordCount},
-		"fewer than the offsets":   {changed(good, put32(recordCountAt, 2)), ErrRecordCount},
-		"negative last delta":      {changed(good, put32(lastOffsetDeltaAt, -1)), ErrRecordCount},
-		"count and delta wrap":     {changed(changed(good, put32(recordCountAt, math.MinInt32)), put32(lastOffsetDeltaAt, math.MaxInt32)), ErrRecordCount},
-		"two billion records":      {changed(changed(good, put32(recordCountAt, math.MaxInt32)), put32(lastOffsetDeltaAt, math.MaxInt32-1)), ErrRecordCount},
+		"no records":               {changed(good, put32(recordCountAt, 0)), errRecordCount},
+		"negative records":         {changed(good, put32(recordCountAt, -3)), errRecordCount},
+		"more than the offsets":    {changed(good, put32(recordCountAt, 4)), errRecordCount},
+		"fewer than the offsets":   {changed(good, put32(recordCountAt, 2)), errRecordCount},
+		"negative last delta":      {changed(good, put32(lastOffsetDeltaAt, -1)), errRecordCount},
+		"count and delta wrap":     {changed(changed(good, put32(recordCountAt, math.MinInt32)), put32(lastOffsetDeltaAt, math.MaxInt32)), errRecordCount},
+		"two billion records":      {changed(changed(good, put32(recordCountAt, math.MaxInt32)), put32(lastOffsetDeltaAt, math.MaxInt32-1)), errRecordCount},
 		"LogAppendTime":            {changed(good, put16(attributesAt, bitLogAppendTime)), ErrInvalidTimestamp},
-		"control (case 22)":        {changed(good, put16(attributesAt, bitControl)), ErrControlBatch},
-		"delete horizon":           {changed(good, put16(attributesAt, bitDeleteHorizon)), ErrControlBatch},
+		"control (case 22)":        {changed(good, put16(attributesAt, bitControl)), errControlBatch},
+		"delete horizon":           {changed(good, put16(attributesAt, bitDeleteHorizon)), errControlBatch},
 		"codec 5":                  {changed(good, put16(attributesAt, 5)), ErrUnsupportedCompression},
 		"codec 7":                  {changed(good, put16(attributesAt, 7)), ErrUnsupportedCompression},
-		"producer, no sequence":    {changed(idempotent, put32(baseSequenceAt, -1)), ErrProducerState},
-		"producer, no epoch":       {changed(idempotent, put16(producerEpochAt, -1)), ErrProducerState},
-		"transaction, no producer": {changed(good, put16(attributesAt, bitTransactional)), ErrProducerState},
+		"producer, no sequence":    {changed(idempotent, put32(baseSequenceAt, -1)), errProducerState},
+		"producer, no epoch":       {changed(idempotent, put16(producerEpochAt, -1)), errProducerState},
+		"transaction, no producer": {changed(good, put16(attributesAt, bitTransactional)), errProducerState},
 	} {
 		if err := validate(c.batch); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
@@ -125,7 +125,7 @@ func TestWhatIsWrongWithTheHeaderIsRefused(t *testing.T) {
 
 // KIP-110 and black-box case 31: zstd only from Produce version 7 on.
 func TestZstdIsRefusedForOldProduceVersions(t *testing.T) {
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	rules.ZstdRefused = true
 	for _, codec := range allCodecs {
 		var v Validator
@@ -153,11 +153,11 @@ func TestWhatIsWrongWithARecordIsRefused(t *testing.T) {
 	}{
 		"cut off in the last":           {2, join(ok0, ok1[:5]), ErrInvalidRecord},
 		"one record fewer":              {2, ok0, ErrInvalidRecord},
-		"one record more":               {1, join(ok0, ok1), ErrRecordCount},
-		"trailing byte":                 {1, join(ok0, []byte{0}), ErrRecordCount},
-		"offset deltas from 1":          {1, ok1, ErrRecordCount},
-		"offset delta twice":            {2, join(ok0, ok0), ErrRecordCount},
-		"offset delta skips":            {2, join(ok0, body(0, 0, 4, 1, 1, 0)), ErrRecordCount},
+		"one record more":               {1, join(ok0, ok1), errRecordCount},
+		"trailing byte":                 {1, join(ok0, []byte{0}), errRecordCount},
+		"offset deltas from 1":          {1, ok1, errRecordCount},
+		"offset delta twice":            {2, join(ok0, ok0), errRecordCount},
+		"offset delta skips":            {2, join(ok0, body(0, 0, 4, 1, 1, 0)), errRecordCount},
 		"negative record length":        {1, []byte{1, 0, 0, 0, 1, 1, 0}, ErrInvalidRecord},
 		"record length of 2 GiB":        {1, join(huge, ok0), ErrInvalidRecord},
 		"record length of zero":         {1, join([]byte{0}, ok0), ErrInvalidRecord},
@@ -195,7 +195,7 @@ func TestOffendingRecordsAreNamed(t *testing.T) {
 	b.Append(noon, nil, nil)
 	b.Append(noon, []byte("k"), nil)
 	b.Append(noon, nil, nil)
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	rules.KeysRequired = true
 	var v Validator
 	_, err := v.Validate(finish(t, &b), &rules)
@@ -225,7 +225,7 @@ func TestTheListOfOffendingRecordsIsBounded(t *testing.T) {
 	for range 10_000 {
 		b.Append(noon, nil, nil)
 	}
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	rules.KeysRequired = true
 	var v Validator
 	_, err := v.Validate(finish(t, &b), &rules)
@@ -280,7 +280,7 @@ func TestATimestampThatOverflowsIsRefused(t *testing.T) {
 		if delta < 0 {
 			b = changed(b, put64(baseTimestampAt, -2))
 		}
-		rules := DefaultRules(noon)
+		rules := defaultRules(noon)
 		rules.LogAppendTime = true
 		var v Validator
 		if _, err := v.Validate(b, &rules); !errors.Is(err, ErrInvalidTimestamp) {
@@ -298,7 +298,7 @@ func TestTheMaximumTimestampOfTheHeaderIsNotBelieved(t *testing.T) {
 			builder.Append(noon+offset, nil, nil)
 		}
 		b := changed(finish(t, &builder), put64(maxTimestampAt, noon+999))
-		rules := DefaultRules(noon)
+		rules := defaultRules(noon)
 		var v Validator
 		got, err := v.Validate(b, &rules)
 		if err != nil {
@@ -327,7 +327,7 @@ func TestValidationStopsAtItsBudgetAndGoesOn(t *testing.T) {
 			b.Append(noon, nil, []byte(strings.Repeat("compressible ", size/13)))
 		}
 		batch := finish(t, &b)
-		rules := DefaultRules(noon)
+		rules := defaultRules(noon)
 		var v Validator
 		if err := v.Start(batch, &rules); err != nil {
 			t.Fatal(err)
@@ -354,7 +354,7 @@ func TestValidationStopsAtItsBudgetAndGoesOn(t *testing.T) {
 }
 
 func TestAnAbandonedValidationCanBeFollowedByAnother(t *testing.T) {
-	rules := DefaultRules(noon)
+	rules := defaultRules(noon)
 	var v Validator
 	for _, codec := range allCodecs {
 		if err := v.Start(build(t, BuilderOptions{Codec: codec}, 1000), &rules); err != nil {
@@ -376,7 +376,7 @@ func TestAnAbandonedValidationCanBeFollowedByAnother(t *testing.T) {
 // A promise about speed is a test: nothing is allocated for a batch, of whatever codec
 // and shape, once there are decompressors in the pools.
 func TestValidatingAllocatesNothing(t *testing.T) {
-	rules := DefaultRules(noon + 100_000)
+	rules := defaultRules(noon + 100_000)
 	for _, codec := range allCodecs {
 		for _, shape := range shapes {
 			if raceDetector && codec != CodecNone {

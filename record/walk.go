@@ -10,7 +10,7 @@ func Next(b []byte) (batch Batch, rest []byte, err error) {
 	}
 	size := Batch(b).SizeBytes()
 	if size < HeaderBytes {
-		return nil, b, corrupt(lengthAt, ErrLength, "length says %d bytes in all, and a header alone takes %d", size, HeaderBytes)
+		return nil, b, corrupt(lengthAt, errLength, "length says %d bytes in all, and a header alone takes %d", size, HeaderBytes)
 	}
 	// Looked at before the size is believed: the beginning of something else
 	// must not pass for the beginning of a very long batch.
@@ -31,11 +31,11 @@ func Check(b []byte) error {
 	batch, rest, err := Next(b)
 	switch {
 	case err == ErrShort:
-		return corrupt(min(lengthAt, len(b)), ErrLength, "%d bytes are not a whole batch", len(b))
+		return corrupt(min(lengthAt, len(b)), errLength, "%d bytes are not a whole batch", len(b))
 	case err != nil:
 		return err
 	case len(rest) != 0:
-		return corrupt(len(batch), ErrLength, "%d bytes follow the batch", len(rest))
+		return corrupt(len(batch), errLength, "%d bytes follow the batch", len(rest))
 	}
 	return batch.Check()
 }
@@ -48,11 +48,11 @@ func (b Batch) Check() error {
 	}
 	switch {
 	case b.LastOffsetDelta() < 0:
-		return corrupt(lastOffsetDeltaAt, ErrHeader, "last offset delta is %d", b.LastOffsetDelta())
+		return corrupt(lastOffsetDeltaAt, errHeader, "last offset delta is %d", b.LastOffsetDelta())
 	case b.LastOffset() < b.BaseOffset():
-		return corrupt(baseOffsetAt, ErrHeader, "offsets from %d on run past the largest", b.BaseOffset())
+		return corrupt(baseOffsetAt, errHeader, "offsets from %d on run past the largest", b.BaseOffset())
 	case b.RecordCount() < 0 || int64(b.RecordCount()) > int64(b.LastOffsetDelta())+1:
-		return corrupt(recordCountAt, ErrHeader, "%d records in a range of %d offsets", b.RecordCount(), int64(b.LastOffsetDelta())+1)
+		return corrupt(recordCountAt, errHeader, "%d records in a range of %d offsets", b.RecordCount(), int64(b.LastOffsetDelta())+1)
 	}
 	return nil
 }

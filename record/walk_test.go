@@ -38,7 +38,7 @@ func TestEveryBeginningOfABatchIsShort(t *testing.T) {
 		if _, _, err := Next(b[:n]); err != ErrShort {
 			t.Fatalf("the first %d bytes: %v, want ErrShort", n, err)
 		}
-		if err := Check(b[:n]); !errors.Is(err, ErrCorrupt) || !errors.Is(err, ErrLength) {
+		if err := Check(b[:n]); !errors.Is(err, ErrCorrupt) || !errors.Is(err, errLength) {
 			t.Fatalf("Check of the first %d bytes: %v, want a corrupt length", n, err)
 		}
 	}
@@ -51,16 +51,16 @@ func TestCorruptionNamesPositionAndCause(t *testing.T) {
 		position int
 		cause    error
 	}{
-		"negative length":           {changed(good, put32(lengthAt, -1)), lengthAt, ErrLength},
-		"length of less than empty": {changed(good, put32(lengthAt, HeaderBytes-PrefixBytes-1)), lengthAt, ErrLength},
-		"bytes behind":              {append(append(Batch(nil), good...), 0), len(good), ErrLength},
+		"negative length":           {changed(good, put32(lengthAt, -1)), lengthAt, errLength},
+		"length of less than empty": {changed(good, put32(lengthAt, HeaderBytes-PrefixBytes-1)), lengthAt, errLength},
+		"bytes behind":              {append(append(Batch(nil), good...), 0), len(good), errLength},
 		"magic 1":                   {changed(good, func(b Batch) { b[magicAt] = 1 }), magicAt, ErrUnsupportedMagic},
 		"flipped bit in a record":   {func() Batch { b := changed(good, func(Batch) {}); b[70] ^= 4; return b }(), crcAt, ErrChecksum},
 		"flipped bit in the CRC":    {func() Batch { b := changed(good, func(Batch) {}); b[crcAt] ^= 4; return b }(), crcAt, ErrChecksum},
-		"negative last delta":       {changed(good, put32(lastOffsetDeltaAt, -1)), lastOffsetDeltaAt, ErrHeader},
-		"negative count":            {changed(good, put32(recordCountAt, -1)), recordCountAt, ErrHeader},
-		"more records than offsets": {changed(good, put32(recordCountAt, 4)), recordCountAt, ErrHeader},
-		"offsets past the end":      {changed(good, put64(baseOffsetAt, math.MaxInt64-1)), baseOffsetAt, ErrHeader},
+		"negative last delta":       {changed(good, put32(lastOffsetDeltaAt, -1)), lastOffsetDeltaAt, errHeader},
+		"negative count":            {changed(good, put32(recordCountAt, -1)), recordCountAt, errHeader},
+		"more records than offsets": {changed(good, put32(recordCountAt, 4)), recordCountAt, errHeader},
+		"offsets past the end":      {changed(good, put64(baseOffsetAt, math.MaxInt64-1)), baseOffsetAt, errHeader},
 	} {
 		err := Check(c.bytes)
 		var corrupt *CorruptError
@@ -102,7 +102,7 @@ func TestABatchEmptiedByCompactionIsValidInALogAndNotFromAClient(t *testing.T) {
 	}
 	r.Close()
 	empty := changed(batch, put16(attributesAt, 0))
-	if err := validate(empty); !errors.Is(err, ErrRecordCount) {
+	if err := validate(empty); !errors.Is(err, errRecordCount) {
 		t.Errorf("from a client: got %v, want ErrRecordCount", err)
 	}
 }

@@ -100,7 +100,7 @@ func TestBudgetHoldsBetweenSweeps(t *testing.T) {
 func TestSweepFreesAnIdlePartitionInSteps(t *testing.T) {
 	budget := quietBudget(1 << 19)
 	l := floodedLog(t, budget, manyProducers)
-	p, later := l.partition, l.now+DefaultProducerExpiration.Milliseconds()
+	p, later := l.partition, l.now+defaultProducerExpiration.Milliseconds()
 	freed := []int{p.Sweep(0), p.Sweep(later - 1), p.Sweep(later), p.Sweep(later)}
 	if !slices.Equal(freed, []int{0, 0, forgetStepMax, manyProducers - forgetStepMax}) {
 		t.Errorf("freed %v", freed)
@@ -137,7 +137,7 @@ func TestExpiredProducersAreNotChargedAtOpen(t *testing.T) {
 		if err := p.Restore(old.partition.AppendSnapshot(nil)); err != nil {
 			t.Fatal(err)
 		}
-		p.Step(old.now+DefaultProducerExpiration.Milliseconds(), &engine.Event{Kind: engine.EventOpened, ExpiryPaused: paused}, nil)
+		p.Step(old.now+defaultProducerExpiration.Milliseconds(), &engine.Event{Kind: engine.EventOpened, ExpiryPaused: paused}, nil)
 		if budget.Used() != want || budget.Evictions() != 0 || recovered != manyProducers {
 			t.Errorf("paused %t: %d charged, %d evicted, %d recovered", paused, budget.Used(), budget.Evictions(), recovered)
 		}

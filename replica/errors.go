@@ -34,5 +34,5 @@ var (
 	ErrTimedOut = errors.New("replica: timed out waiting for in-sync replicas")
 )
 
-// ErrSnapshot is returned by Restore for bytes that AppendSnapshot did not make.
-var ErrSnapshot = errors.New("replica: snapshot is damaged")
+// errSnapshot is returned by Restore for bytes that AppendSnapshot did not make.
+var errSnapshot = errors.New("replica: snapshot is damaged")

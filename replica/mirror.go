@@ -11,8 +11,8 @@ import (
 var (
 	// ErrMirrored is returned for a client's batch or a coordinator's marker while only a mirror may append.
 	ErrMirrored = errors.New("replica: the partition is a read-only mirror")
-	// ErrStaleMirror is returned for a mirrored batch that does not continue the log, or comes after the promotion.
-	ErrStaleMirror = errors.New("replica: mirrored batch does not continue the log")
+	// errStaleMirror is returned for a mirrored batch that does not continue the log, or comes after the promotion.
+	errStaleMirror = errors.New("replica: mirrored batch does not continue the log")
 )
 
 var _ engine.MirrorReplica = (*Partition)(nil)
@@ -53,7 +53,7 @@ func (p *Partition) produceMirrored(nowMillis int64, request *engine.Append, eff
 		p.expectRetry(nowMillis, request)
 		return append(effects, refusal(request, ErrNotLeader))
 	case p.mirroredBelow != math.MaxInt32 || request.Batch.BaseOffset() != next:
-		return append(effects, refusal(request, ErrStaleMirror))
+		return append(effects, refusal(request, errStaleMirror))
 	}
 	p.applyMirrored(request.Batch, next)
 	p.queue.push(parked{append: request, baseOffset: next, maxTimestamp: request.Batch.MaxTimestamp(), end: request.Batch.LastOffset() + 1})

@@ -66,13 +66,13 @@ func TestBatchesFromThePromotionOnAreDeduplicated(t *testing.T) {
 
 func TestOnlyTheMirrorAppendsAndOnlyUntilThePromotion(t *testing.T) {
 	l, history := newReplicatedLog(t, Options{}), mirroredHistory()
-	l.expect(ErrStaleMirror, l.produce(history[0])) // not a mirror
+	l.expect(errStaleMirror, l.produce(history[0])) // not a mirror
 	l.p.SetMirroredBelow(math.MaxInt32)
 	l.expect(ErrMirrored, l.produce(acksAll(0)), l.produce(abort(7, 0, 1)))
 	l.write(history[0])
-	l.expect(ErrStaleMirror, l.produce(history[0]), l.produce(history[2]))
+	l.expect(errStaleMirror, l.produce(history[0]), l.produce(history[2]))
 	l.p.SetMirroredBelow(promotionEpoch)
-	l.expect(ErrStaleMirror, l.produce(history[1]))
+	l.expect(errStaleMirror, l.produce(history[1]))
 	l.expect(ErrNotLeader, l.produce(acksAll(0))) // it would get a mirrored epoch
 	if l.frontiers.Next != 1 {
 		t.Errorf("the log ends at %d", l.frontiers.Next)

@@ -17,7 +17,7 @@ type Options struct {
 	// bounds only open transactions and remembered markers.
 	Budget ProducerBudget
 	// ProducerExpiration is producer.id.expiration.ms: how long after its last
-	// append a producer is remembered; 0 is DefaultProducerExpiration.
+	// append a producer is remembered; 0 is defaultProducerExpiration.
 	ProducerExpiration time.Duration
 	// ExpirationMillis, if not nil, replaces ProducerExpiration with a value that can change. It is called on
 	// the log's shard and must not block.
@@ -32,8 +32,8 @@ const (
 	// DefaultProducersMax is above the 12,000 members of the largest group that
 	// we plan for; a full table and its snapshot take 3 MiB each.
 	DefaultProducersMax = 16384
-	// DefaultProducerExpiration is Kafka's.
-	DefaultProducerExpiration = 24 * time.Hour
+	// defaultProducerExpiration is Kafka's.
+	defaultProducerExpiration = 24 * time.Hour
 )
 
 // Partition is one replica of one partition. See the package comment for its
@@ -80,7 +80,7 @@ func New(options Options) *Partition {
 		options.ProducersMax = DefaultProducersMax
 	}
 	if options.ProducerExpiration == 0 {
-		options.ProducerExpiration = DefaultProducerExpiration
+		options.ProducerExpiration = defaultProducerExpiration
 	}
 	if options.ExpirationMillis == nil {
 		options.ExpirationMillis = options.ProducerExpiration.Milliseconds

@@ -253,7 +253,7 @@ func TestTruncationRefusesWhatItCutsAway(t *testing.T) {
 		"answer 1: "+ErrTruncated.Error(), "answer 2: "+ErrTruncated.Error())
 	l.expect(l.produce(from(1, 0, 2, 2)), "append 3 at 2 epoch 7")
 	l.durable(4)
-	l.now += DefaultProducerExpiration.Milliseconds() // the cut rebuilt the table: its entries are as young as it
+	l.now += defaultProducerExpiration.Milliseconds() // the cut rebuilt the table: its entries are as young as it
 	l.expect(l.produce(from(1, 0, 7, 2)), "append 4 at 4 epoch 7")
 	l.expect(l.truncate(0), "high watermark 0", "answer 4: "+ErrTruncated.Error())
 }

@@ -347,7 +347,7 @@ func TestABatchThatFoundNoSpaceIsAwaited(t *testing.T) {
 		{"one that was split", 0, from(5, 3, wraps, 1), "append 0 at 100 epoch 7"},
 		{"a higher epoch", 0, from(5, 4, 0, 1), "append 0 at 100 epoch 7"},
 		{"another producer", 0, from(6, 3, 9, 1), "append 0 at 100 epoch 7"},
-		{"a day later", DefaultProducerExpiration, from(5, 3, 0, 1), "append 0 at 100 epoch 7"},
+		{"a day later", defaultProducerExpiration, from(5, 3, 0, 1), "append 0 at 100 epoch 7"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newEmptiedLog(t)

@@ -50,7 +50,7 @@ func (p *Partition) AppendSnapshot(dst []byte) []byte {
 	return p.producers.appendSnapshot(p.txns.appendSnapshot(dst))
 }
 
-// Restore implements engine.Replica. It fails with ErrSnapshot, and leaves the
+// Restore implements engine.Replica. It fails with errSnapshot, and leaves the
 // replica empty, when snapshot is not one that AppendSnapshot makes.
 func (p *Partition) Restore(snapshot []byte) error {
 	defer p.chargeRestored()
@@ -63,7 +63,7 @@ func (p *Partition) Restore(snapshot []byte) error {
 	txns, err := restoreSnapshot(snapshot, &table)
 	if err != nil {
 		p.producers = newProducerTable(table.producersMax, table.expirationMillis)
-		return fmt.Errorf("%w: %w", ErrSnapshot, err)
+		return fmt.Errorf("%w: %w", errSnapshot, err)
 	}
 	p.producers = table
 	p.txns.rebuild(txns)
@@ -206,12 +206,12 @@ type ProducerState struct {
 }
 
 // ReadProducers returns the producers of a snapshot that AppendSnapshot made, the one that
-// appended longest ago first. It fails with ErrSnapshot for anything else.
+// appended longest ago first. It fails with errSnapshot for anything else.
 func ReadProducers(snapshot []byte) ([]ProducerState, error) {
 	table := newProducerTable(math.MaxInt32, func() int64 { return math.MaxInt64 })
 	txns, err := restoreSnapshot(snapshot, &table)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
+		return nil, fmt.Errorf("%w: %w", errSnapshot, err)
 	}
 	states := make([]ProducerState, 0, len(table.slots))
 	for slot := table.oldest; slot != slotNone; slot = table.table.at(slot).newer {

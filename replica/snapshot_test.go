@@ -72,7 +72,7 @@ func TestRestoreRefusesEveryFlippedBitAndEveryCut(t *testing.T) {
 	empty := string(New(Options{}).AppendSnapshot(nil))
 	refused := func(snapshot []byte, what string, n int) {
 		p := New(Options{})
-		if err := p.Restore(snapshot); !errors.Is(err, ErrSnapshot) {
+		if err := p.Restore(snapshot); !errors.Is(err, errSnapshot) {
 			t.Errorf("%s %d: %v, want ErrSnapshot", what, n, err)
 		}
 		if left := string(p.AppendSnapshot(nil)); left != empty {
@@ -126,7 +126,7 @@ func TestRestoreRefusesLies(t *testing.T) {
 		copy(snapshot[c.at:], c.put)
 		crc := crc32.Checksum(snapshot[snapshotCheckedAt:], castagnoli)
 		binary.LittleEndian.PutUint32(snapshot[snapshotCRCAt:], crc)
-		if err := New(Options{}).Restore(snapshot); !errors.Is(err, ErrSnapshot) {
+		if err := New(Options{}).Restore(snapshot); !errors.Is(err, errSnapshot) {
 			t.Errorf("%s: %v, want ErrSnapshot", c.lie, err)
 		}
 	}
@@ -170,7 +170,7 @@ func FuzzRestore(f *testing.F) {
 		}
 		p := New(Options{})
 		if err := p.Restore(snapshot); err != nil {
-			if !errors.Is(err, ErrSnapshot) {
+			if !errors.Is(err, errSnapshot) {
 				t.Fatalf("restore: %v", err)
 			}
 			return
@@ -204,7 +204,7 @@ func TestTheProducersOfASnapshotAreRead(t *testing.T) {
 	if len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if _, err := ReadProducers([]byte("no snapshot at all")); !errors.Is(err, ErrSnapshot) {
+	if _, err := ReadProducers([]byte("no snapshot at all")); !errors.Is(err, errSnapshot) {
 		t.Errorf("nonsense: %v", err)
 	}
 }

@@ -93,12 +93,12 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 }
 
 // ReadTransactions returns, from a snapshot that AppendSnapshot made, the first offset of each producer's open transaction,
-// and the aborted transactions whose markers lie at or after the offset from. It fails with ErrSnapshot for anything else.
+// and the aborted transactions whose markers lie at or after the offset from. It fails with errSnapshot for anything else.
 func ReadTransactions(snapshot []byte, from int64) (open map[int64]int64, aborted []engine.AbortedTxn, err error) {
 	table := newProducerTable(1, func() int64 { return math.MaxInt64 })
 	t, err := restoreSnapshot(snapshot, &table)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
+		return nil, nil, fmt.Errorf("%w: %w", errSnapshot, err)
 	}
 	open = make(map[int64]int64, len(t.open))
 	for id, txn := range t.open { // the result is the same in any order

@@ -93,7 +93,7 @@ func TestEachShardGetsThePoolOfItsNode(t *testing.T) {
 		t.Fatalf("two shards and one share the tail as %v", p.tails)
 	}
 	p.tails[0].bytes, p.tails[1].bytes = 1, 1
-	pools, disks, bound := newPools(Budget{FrameBytes: 1, ColdBytes: 1}, p), make([]engine.DiskOptions, 1), map[*byte]string{}
+	pools, disks, bound := newPools(budget{FrameBytes: 1, ColdBytes: 1}, p), make([]engine.DiskOptions, 1), map[*byte]string{}
 	err := p.apply(pools, disks, func(memory []byte, nodes affinity.Set) error { bound[&memory[0]] = nodes.String(); return nil })
 	if err != nil || len(disks[0].Affinity) != 3 || bound[&pools.cold.Arena()[0]] != "0-1" || bound[&pools.frames.Arena()[0]] != "0-1" {
 		t.Fatal(err, disks, bound)

@@ -49,7 +49,7 @@ func (s *Server) findCluster(ctx context.Context) error {
 	}
 	replaced := s.identity.replacement != ""
 	if replaced && s.found.keptFrom == "" {
-		return fmt.Errorf("%w: %s replaces a lost metadata directory, but none of the node's other disks is there; mount them, or empty it if they are lost too", ErrNotOurs, dir)
+		return fmt.Errorf("%w: %s replaces a lost metadata directory, but none of the node's other disks is there; mount them, or empty it if they are lost too", errNotOurs, dir)
 	}
 	if err := s.discoverCluster(ctx); err != nil {
 		if s.identity.level == 0 && (s.disks.labelled || os.Remove(filepath.Join(dir, nodedir.Logs)) == nil) { // leave the directory empty, for any node id

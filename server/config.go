@@ -268,7 +268,7 @@ type resolved struct {
 	secured
 	nodeID     int32
 	rack       *string
-	budget     Budget
+	budget     budget
 	frameBytes int // socket.request.max.bytes
 	defaults   *meta.Defaults
 	pinned     bool

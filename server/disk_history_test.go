@@ -65,7 +65,7 @@ func TestHistoryIsWrittenInPlaceButNotIntoAnotherDirectory(t *testing.T) {
 	mustSucceed(t, os.MkdirAll(filepath.Join(dir, "ringlog.history.new", "in-the-way"), 0o700))
 	mustSucceed(t, writeHistory(lock, "2 0\n"))
 	mustSucceed(t, os.Remove(filepath.Join(dir, nodedir.LockName)))
-	if err := writeHistory(lock, "3 0\n"); !errors.Is(err, ErrDirectoryGone) {
+	if err := writeHistory(lock, "3 0\n"); !errors.Is(err, errDirectoryGone) {
 		t.Errorf("writing without the lock: %v", err)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "ringlog.history")); err != nil || string(text) != "2 0\n" {

@@ -179,5 +179,5 @@ func (p *probe) notNew() error {
 	if err := cmp.Or(rejectStore(p.path), rejectKafkaData(p.path)); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: %s has %s; a new disk needs an empty directory", ErrNotOurs, p.path, p.other)
+	return fmt.Errorf("%w: %s has %s; a new disk needs an empty directory", errNotOurs, p.path, p.other)
 }

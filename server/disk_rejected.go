@@ -242,7 +242,7 @@ func (k *diskKeeper) saveEnds() error {
 		return nil
 	}
 	if !set.metadata.Mounted() {
-		return ErrDirectoryGone
+		return errDirectoryGone
 	}
 	err := nodedir.ReplaceFile(set.config.DataDir, endsName(set.disks[k.index].id), text)
 	if err == nil {

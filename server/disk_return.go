@@ -39,7 +39,7 @@ func (set *diskSet) disk(index int) plannedDisk {
 func (set *diskSet) identifyReturnedDisk(index int) error {
 	if set.disks[index].metadata {
 		if !set.metadata.Mounted() {
-			return ErrDirectoryGone
+			return errDirectoryGone
 		}
 		return nil
 	}

@@ -47,7 +47,7 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 		"doubted removals":  s.metadata.distrustRemovals(nil, image, false),
 		"replaced metadata": s.metadata.prepareForSnapshot(image, image, nil),
 	} {
-		if !errors.Is(err, ErrDirectoryGone) {
+		if !errors.Is(err, errDirectoryGone) {
 			t.Errorf("storing %s: %v", name, err)
 		}
 	}

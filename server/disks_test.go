@@ -214,7 +214,7 @@ func TestSeparateMetadataDirectory(t *testing.T) {
 	expectEnds(t, s, "t", "1 offline")
 	stop(t, s)
 	mount := unmount(t, "m")
-	if _, err := Start(t.Context(), config); !errors.Is(err, ErrNotOurs) || !strings.Contains(err.Error(), absolute("m")) {
+	if _, err := Start(t.Context(), config); !errors.Is(err, errNotOurs) || !strings.Contains(err.Error(), absolute("m")) {
 		t.Errorf("without the metadata: %v", err)
 	}
 	mount()

@@ -13,7 +13,7 @@ import (
 // created, so that the directory stays untouched.
 func rejectKafkaData(dir string) error {
 	if found := findKafkaData(dir); found != "" {
-		return fmt.Errorf("%w: %s holds Apache Kafka's data (%s), which Ringlog cannot read; choose an empty directory and copy the topics with ringlog mirror", ErrNotOurs, dir, found)
+		return fmt.Errorf("%w: %s holds Apache Kafka's data (%s), which Ringlog cannot read; choose an empty directory and copy the topics with ringlog mirror", errNotOurs, dir, found)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (s *Server) health(context.Context) admin.Health {
 	switch err := s.controller.Err(); {
 	case ended(s.engine.Ended()):
 		health.Alive, health.Ready, health.Healthy = false, false, false
-		health.Sentence = "stopping: " + ErrEngineEnded.Error()
+		health.Sentence = "stopping: " + errEngineEnded.Error()
 	case err != nil:
 		health.Healthy = false
 		health.Sentence = fmt.Sprintf("serving, but metadata cannot change until restart: %v", err)

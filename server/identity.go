@@ -27,11 +27,11 @@ var (
 	ErrLocked = errors.New("server: the data directory is in use")
 	// ErrWrongNode is returned by Start when the directory belongs to a broker with another node.id.
 	ErrWrongNode = errors.New("server: the data directory belongs to another broker")
-	// ErrNotOurs is returned by Start when the directory holds data and does
+	// errNotOurs is returned by Start when the directory holds data and does
 	// not say whose.
-	ErrNotOurs = errors.New("server: the data directory holds data without " + nodedir.Properties)
-	// ErrBadProperties is returned by Start when ringlog.properties cannot be read.
-	ErrBadProperties = errors.New("server: " + nodedir.Properties + " is damaged")
+	errNotOurs = errors.New("server: the data directory holds data without " + nodedir.Properties)
+	// errBadProperties is returned by Start when ringlog.properties cannot be read.
+	errBadProperties = errors.New("server: " + nodedir.Properties + " is damaged")
 )
 
 // identity is what ringlog.properties says: whose data the directory holds.
@@ -98,7 +98,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 	}
 	for _, entry := range entries {
 		if name := entry.Name(); nodedir.IsData(name) {
-			return identity{}, fmt.Errorf("%w: %s has %s; if the file was lost, put it back, else choose an empty directory", ErrNotOurs, dir, name)
+			return identity{}, fmt.Errorf("%w: %s has %s; if the file was lost, put it back, else choose an empty directory", errNotOurs, dir, name)
 		}
 	}
 	id := identity{readsEnvironment: true, nodeID: nodeID}
@@ -166,12 +166,12 @@ func parseProperties(text string) (map[string]string, error) {
 func parseIdentity(text string) (identity, error) {
 	values, err := parseProperties(text)
 	if err != nil {
-		return identity{}, fmt.Errorf("%w: %w", ErrBadProperties, err)
+		return identity{}, fmt.Errorf("%w: %w", errBadProperties, err)
 	}
 	version, err := strconv.Atoi(values["format.version"])
 	switch {
 	case err != nil || version < 1:
-		return identity{}, fmt.Errorf("%w: format.version is %q", ErrBadProperties, values["format.version"])
+		return identity{}, fmt.Errorf("%w: format.version is %q", errBadProperties, values["format.version"])
 	case version > propertiesVersion:
 		return identity{}, fmt.Errorf("%w: the directory has format %d, this version reads up to %d; upgrade this broker, or give it a data directory of its own version", meta.ErrNewerFormat, version, propertiesVersion)
 	}
@@ -182,33 +182,33 @@ func parseIdentity(text string) (identity, error) {
 	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
 	if err != nil || node < 0 {
-		return identity{}, fmt.Errorf("%w: node.id is %q", ErrBadProperties, values["node.id"])
+		return identity{}, fmt.Errorf("%w: node.id is %q", errBadProperties, values["node.id"])
 	}
 	id.nodeID = int32(node)
 	directory, err := hex.DecodeString(values["directory.id"])
 	if err != nil || len(directory) != len(id.directoryID) {
-		return identity{}, fmt.Errorf("%w: directory.id is %q", ErrBadProperties, values["directory.id"])
+		return identity{}, fmt.Errorf("%w: directory.id is %q", errBadProperties, values["directory.id"])
 	}
 	copy(id.directoryID[:], directory)
 	if id.clusterID == "" {
-		return identity{}, fmt.Errorf("%w: cluster.id is missing", ErrBadProperties)
+		return identity{}, fmt.Errorf("%w: cluster.id is missing", errBadProperties)
 	}
 	if !id.formatted && values["state"] != "formatting" {
-		return identity{}, fmt.Errorf("%w: state is %q", ErrBadProperties, values["state"])
+		return identity{}, fmt.Errorf("%w: state is %q", errBadProperties, values["state"])
 	}
 	if text, reset := values["reset"]; reset {
 		level, err := strconv.Atoi(text)
 		if err != nil || level < 1 || level > propertiesVersion {
-			return identity{}, fmt.Errorf("%w: reset is %q", ErrBadProperties, text)
+			return identity{}, fmt.Errorf("%w: reset is %q", errBadProperties, text)
 		}
 		id.resetFrom = meta.FeatureLevel(level)
 	}
 	if id.move, err = parseMoveID(values); err != nil {
-		return identity{}, fmt.Errorf("%w: %w", ErrBadProperties, err)
+		return identity{}, fmt.Errorf("%w: %w", errBadProperties, err)
 	}
 	records, err := parseDiskRecords(values)
 	if err != nil {
-		return identity{}, fmt.Errorf("%w: %w", ErrBadProperties, err)
+		return identity{}, fmt.Errorf("%w: %w", errBadProperties, err)
 	}
 	id.disks = formatDiskRecords(records)
 	return id, nil

@@ -20,7 +20,7 @@ type IdentityOptions struct {
 	// NodeID is needed if the metadata is lost too. A standalone broker then gets a new cluster id, and needs ResetMetadata.
 	NodeID *int32
 	// PeerMetadata is a copy of another node's metadata.db, for a member of a cluster that has lost its own. The member
-	// then needs MarkForRejoin.
+	// then needs markForRejoin.
 	PeerMetadata string
 	// SkipVariables says that the directory was created by a release that ignored environment variables, and ApplyVariables
 	// that it was not. One is required: only the lost file knew, and either mistake can shorten the lifetime of records.
@@ -52,7 +52,7 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	defer release()
 	path := filepath.Join(dir, nodedir.Properties)
 	_, fault := readIdentity(dir)
-	damaged := errors.Is(fault, ErrBadProperties)
+	damaged := errors.Is(fault, errBadProperties)
 	switch {
 	case fault == nil:
 		return Owner{}, fmt.Errorf("server: %s is intact", path)
@@ -223,7 +223,7 @@ func mismatchRemedy(dir string) string {
 // identityRemedy returns the way out for a directory whose identity cannot be read although it has metadata or logs, or "".
 // If the process has no variables that are settings, the remedy makes the choice about them, which then changes nothing.
 func identityRemedy(dir string, nodeID int32, hasVariables bool) string {
-	if _, fault := readIdentity(dir); !errors.Is(fault, ErrBadProperties) && !errors.Is(fault, fs.ErrNotExist) {
+	if _, fault := readIdentity(dir); !errors.Is(fault, errBadProperties) && !errors.Is(fault, fs.ErrNotExist) {
 		return ""
 	}
 	flags, choice := []string{"--apply-variables"}, ""

@@ -63,7 +63,7 @@ func TestMissingMetadataIsALossAndNoNewCluster(t *testing.T) {
 	if err := os.Remove(properties); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Start(t.Context(), testConfig(t, dir)); !errors.Is(err, ErrNotOurs) {
+	if _, err := Start(t.Context(), testConfig(t, dir)); !errors.Is(err, errNotOurs) {
 		t.Errorf("without ringlog.properties: %v", err)
 	}
 	write(t, properties, strings.Replace(string(text), "cluster.id=", "cluster.id=x", 1))
@@ -101,7 +101,7 @@ func TestFormattingGoesOnWhereItWasInterrupted(t *testing.T) {
 				write(t, filepath.Join(dir, file), content)
 			}
 			s := start(t, testConfig(t, dir))
-			if id, err := openIdentity(dir, 1, randomness); err != nil || !id.formatted || id.clusterID != s.ClusterID() {
+			if id, err := openIdentity(dir, 1, randomness); err != nil || !id.formatted || id.clusterID != s.clusterID() {
 				t.Errorf("afterwards the directory says %+v, %v", id, err)
 			}
 		})
@@ -118,12 +118,12 @@ func TestPropertiesAreReadStrictly(t *testing.T) {
 		want     error
 	}{
 		"newer":           {"format.version=1", fmt.Sprint("format.version=", meta.LevelMax+1), meta.ErrNewerFormat},
-		"no version":      {"format.version=1", "", ErrBadProperties},
-		"no cluster":      {"cluster.id=c", "", ErrBadProperties},
-		"no node":         {"node.id=3", "node.id=", ErrBadProperties},
-		"short directory": {"directory.id=01", "directory.id=", ErrBadProperties},
-		"unknown state":   {"state=formatted", "state=maybe", ErrBadProperties},
-		"cut off":         {"state=formatted", "sta", ErrBadProperties},
+		"no version":      {"format.version=1", "", errBadProperties},
+		"no cluster":      {"cluster.id=c", "", errBadProperties},
+		"no node":         {"node.id=3", "node.id=", errBadProperties},
+		"short directory": {"directory.id=01", "directory.id=", errBadProperties},
+		"unknown state":   {"state=formatted", "state=maybe", errBadProperties},
+		"cut off":         {"state=formatted", "sta", errBadProperties},
 	} {
 		text := strings.Replace(sound.text(), test.old, test.new, 1)
 		if _, err := parseIdentity(text); !errors.Is(err, test.want) {

@@ -23,7 +23,7 @@ type Owner struct {
 }
 
 // ReadOwner reads whose data a directory holds, changing nothing. The error is os.ErrNotExist when
-// there is no ringlog.properties, ErrBadProperties, meta.ErrNewerFormat, or the system's.
+// there is no ringlog.properties, errBadProperties, meta.ErrNewerFormat, or the system's.
 func ReadOwner(dir string) (Owner, error) {
 	id, err := readIdentity(dir)
 	if err != nil {

@@ -51,14 +51,14 @@ func checkKeptDisks(metadata probe, listed []probe) error {
 			remedy = "set " + metadataDirSetting + " to an empty directory and run ringlog disk replace on that"
 		}
 		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; mount that directory and list it in log.dirs or %s, "+
-			"or, if it is lost, %s, which keeps the logs on the other disks", ErrNotOurs, first.path, first.label.nodeID, first.label.metadataDir, metadataDirSetting, remedy)
+			"or, if it is lost, %s, which keeps the logs on the other disks", errNotOurs, first.path, first.label.nodeID, first.label.metadataDir, metadataDirSetting, remedy)
 	}
 	for _, p := range listed {
 		switch {
 		case p.labelled(), p.replaces(lastUse):
 		case p.empty():
 			return fmt.Errorf("%w: %s is empty or missing, and may be a disk of node %d that is not mounted; mount it, or run ringlog disk replace %s",
-				ErrNotOurs, p.path, first.label.nodeID, p.path)
+				errNotOurs, p.path, first.label.nodeID, p.path)
 		default:
 			return p.notNew()
 		}

@@ -80,7 +80,7 @@ func TestClusterStaysAtLevel2UntilFinalized(t *testing.T) {
 	withDisk := node(1, ","+t.TempDir())
 	stop(t, start(t, withDisk))
 	expectFormat(t, "adding a disk", dirs[1], 2)
-	mustSucceed(t, MarkForRejoin(dirs[1]))
+	mustSucceed(t, markForRejoin(dirs[1]))
 	stop(t, start(t, withDisk))
 	expectFormat(t, "rejoining", dirs[1], 2)
 

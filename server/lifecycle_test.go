@@ -128,7 +128,7 @@ func TestRunEndsWithThePartThatItCannotLiveWithout(t *testing.T) {
 	if err := s.engine.Close(t.Context()); err != nil { // as if its disk had gone
 		t.Fatal(err)
 	}
-	if err := <-s.Failed(); !errors.Is(err, ErrEngineEnded) {
+	if err := <-s.Failed(); !errors.Is(err, errEngineEnded) {
 		t.Errorf("got %v", err)
 	}
 	if s.Ready() {
@@ -154,7 +154,7 @@ func TestABrokerEndsWhoseDirectoryIsGone(t *testing.T) {
 			if err := take(dir); err != nil {
 				t.Fatal(err)
 			}
-			if err := <-s.Failed(); !errors.Is(err, ErrDirectoryGone) || !strings.Contains(err.Error(), dir) {
+			if err := <-s.Failed(); !errors.Is(err, errDirectoryGone) || !strings.Contains(err.Error(), dir) {
 				t.Errorf("got %v", err)
 			}
 		})

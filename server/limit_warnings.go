@@ -27,7 +27,7 @@ func (r *resolved) batchLimitWarnings() []SettingWarning {
 	switch {
 	case int64(r.frameBytes) < stored:
 		limit, cause, remedy = int64(r.frameBytes), "socket.request.max.bytes", "raise socket.request.max.bytes, or lower "+setting
-	case stored == Budget{TailBytes: math.MaxInt64}.batchBytesMax():
+	case stored == budget{TailBytes: math.MaxInt64}.batchBytesMax():
 		cause, remedy = "the storage engine", "lower "+setting
 	}
 	if r.isController() || wanted <= limit {

@@ -8,9 +8,9 @@ import (
 	"ringlog/net/stream"
 )
 
-// Budget is how Config.MemoryBytes is shared out. Each part is an address range that
+// budget is how Config.MemoryBytes is shared out. Each part is an address range that
 // costs nothing until it is used.
-type Budget struct {
+type budget struct {
 	// FrameBytes is for requests on their way: a quarter. A request larger than the largest
 	// power of two in its half is received outside of the budget, one at a time.
 	FrameBytes int64
@@ -41,10 +41,10 @@ func (s *Server) keepWarm(tail *buffer.Pool) {
 // coldBytesMin is what one consumer behind the tail needs: the share of a read, and as much read ahead.
 const coldBytesMin = 8 << 20
 
-func newBudget(total, cold int64) Budget {
+func newBudget(total, cold int64) budget {
 	index := total / 16
 	cold = min(cold, max(cold, total/4)-index) // a tail below half of the total would lower the largest batch
-	return Budget{FrameBytes: total / 4, TailBytes: total - total/4 - cold - index, ColdBytes: cold, IndexBytes: index}
+	return budget{FrameBytes: total / 4, TailBytes: total - total/4 - cold - index, ColdBytes: cold, IndexBytes: index}
 }
 
 // Bounds of the default of Config.JournalBytes.
@@ -54,7 +54,7 @@ const (
 )
 
 // journalBytes is the default size of the journal of each of so many shards.
-func (b Budget) journalBytes(shards int) int64 {
+func (b budget) journalBytes(shards int) int64 {
 	tail := b.TailBytes / int64(max(shards, 1))
 	bytes := min(max(tail/4, journalDefaultMin), journalDefaultMax, tail/2)
 	return max(bytes&^(disk.BlockBytes-1), engine.JournalBytesMin)
@@ -62,18 +62,18 @@ func (b Budget) journalBytes(shards int) int64 {
 
 // journalsFit says whether the journals leave as much of the memory for tails as they
 // may fill with what the segments do not have yet.
-func (b Budget) journalsFit(journalBytes int64, shards int) bool {
+func (b budget) journalsFit(journalBytes int64, shards int) bool {
 	return 2*journalBytes*int64(shards) <= b.TailBytes
 }
 
 // batchBytesMax is the largest batch that the engine accepts: with one more block, it fits a power of two in half of the tail.
-func (b Budget) batchBytesMax() int64 {
+func (b budget) batchBytesMax() int64 {
 	return int64(stream.FrameBytesMaxOf(b.TailBytes)) - disk.BlockBytes
 }
 
 // requestBytes is what large requests and their answers may hold on the Go heap, which comes on
 // top of the budget: a quarter as much as frames may take, within bounds.
-func (b Budget) requestBytes() int64 { return min(max(b.FrameBytes/4, requestsMin), requestsMax) }
+func (b budget) requestBytes() int64 { return min(max(b.FrameBytes/4, requestsMin), requestsMax) }
 
 // producersMax is how many producers all partitions remember together. Each takes about 200 bytes of heap.
 // Short-lived producers do not depend on the budget, so they may also take about a quarter of the RAM outside it.

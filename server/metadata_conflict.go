@@ -175,7 +175,7 @@ func (c *MetadataConflict) Discard(dir string) error {
 	return nodedir.Sync(dir)
 }
 
-// clearRejoin removes the mark of MarkForRejoin, and any conflict with its consent.
+// clearRejoin removes the mark of markForRejoin, and any conflict with its consent.
 func clearRejoin(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -263,7 +263,7 @@ func (c *Config) planMetadata() (*metadataPlan, error) {
 	}
 	if p.obstacle != nil && !p.current.configured {
 		return nil, fmt.Errorf("%w: the metadata is in %s and cannot move to %s: %s; set %s to the former, or %s",
-			ErrNotOurs, p.current.path, p.target, p.obstacle.Problem, metadataDirSetting, p.obstacle.Remedy)
+			errNotOurs, p.current.path, p.target, p.obstacle.Problem, metadataDirSetting, p.obstacle.Remedy)
 	}
 	return p, nil
 }
@@ -275,7 +275,7 @@ func (p *metadataPlan) checkLastUsed(disks diskPlan) error {
 		ahead := slices.ContainsFunc(disks.disks, func(d plannedDisk) bool { return d.label == labelAhead && d.path == s.path })
 		if !p.current.configured && ahead && s.label != nil && realPath(s.label.metadataDir) != p.current.real {
 			return fmt.Errorf("%w: %s was last used with the metadata in %s, and the one in %s is older; mount the former, or, if it is lost, "+
-				"set %s to an empty directory and run ringlog disk replace on that", ErrNotOurs, s.path, s.label.metadataDir, p.current.path, metadataDirSetting)
+				"set %s to an empty directory and run ringlog disk replace on that", errNotOurs, s.path, s.label.metadataDir, p.current.path, metadataDirSetting)
 		}
 	}
 	return nil
@@ -309,7 +309,7 @@ func (p *metadataPlan) checkReplaced() error {
 		replace = "set " + metadataDirSetting + " to an empty directory and run ringlog disk replace on that"
 	}
 	return fmt.Errorf("%w: the node's metadata was in %s and no directory has it; your own backups from before it moved cannot be used. Mount that directory and list it in log.dirs or %s, "+
-		"or, if it is lost, %s, which keeps the logs on the other disks%s", ErrNotOurs, where, metadataDirSetting, replace, useCopy)
+		"or, if it is lost, %s, which keeps the logs on the other disks%s", errNotOurs, where, metadataDirSetting, replace, useCopy)
 }
 
 // probe reads directories as they will be once the outdated identities are gone.

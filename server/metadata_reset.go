@@ -280,7 +280,7 @@ func (s *Server) explainOtherCluster(err error) error {
 // explainUnreadable adds the remedy to an error from opening the metadata.
 func (s *Server) explainUnreadable(err error) error {
 	dir := absolute(s.config.DataDir)
-	if errors.Is(err, ErrBadProperties) || errors.Is(err, ErrNotOurs) {
+	if errors.Is(err, errBadProperties) || errors.Is(err, errNotOurs) {
 		if remedy := identityRemedy(dir, s.config.nodeID, len(s.config.notes.applied)+len(s.config.notes.skipped) > 0); remedy != "" {
 			return &UnreadableMetadataError{err, remedy}
 		}

@@ -27,7 +27,7 @@ func stoppedBroker(t *testing.T) (dir string, owner Owner) {
 func TestInterruptedResetStartsNothing(t *testing.T) {
 	t.Parallel()
 	dir, before := stoppedBroker(t)
-	mustSucceed(t, errors.Join(os.WriteFile(raftctl.Path(dir), []byte("torn"), 0o600), MarkForRejoin(dir)))
+	mustSucceed(t, errors.Join(os.WriteFile(raftctl.Path(dir), []byte("torn"), 0o600), markForRejoin(dir)))
 	id, err := readIdentity(dir)
 	mustSucceed(t, err)
 	steps := resetSteps(dir, id, raftctl.Path(dir)+".corrupt-1")

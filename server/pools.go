@@ -23,7 +23,7 @@ type tailPart struct {
 
 // splitTail gives each node a part in proportion to its shards. If a part would be so small that it lowers the largest
 // batch size, all nodes share one.
-func (b Budget) splitTail(shards []affinity.Shard) (parts []tailPart) {
+func (b budget) splitTail(shards []affinity.Shard) (parts []tailPart) {
 	const hugePageBytes = 2 << 20
 	var nodes affinity.Set
 	counts := map[int]int64{}
@@ -42,7 +42,7 @@ func (b Budget) splitTail(shards []affinity.Shard) (parts []tailPart) {
 }
 
 // newPools reserves the budget. placed is nil without CPU affinity.
-func newPools(b Budget, placed *placement) pools {
+func newPools(b budget, placed *placement) pools {
 	p := pools{frames: buffer.NewPool("frames", b.FrameBytes), cold: buffer.NewPool("cold", b.ColdBytes)}
 	parts := []tailPart{{bytes: b.TailBytes}}
 	if placed != nil {

@@ -125,7 +125,7 @@ func JoinRecoveredCluster(dir string) (Owner, error) {
 	if err = errors.Join(err, release()); err != nil {
 		return Owner{}, err
 	}
-	return owner, MarkForRejoin(dir)
+	return owner, markForRejoin(dir)
 }
 
 // checkMayRejoin keeps a node from discarding the only metadata that there is.

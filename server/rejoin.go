@@ -19,9 +19,9 @@ import (
 // If it would lose a change, it holds its startup (metadata_hold.go) and compares again until the quorum has the change or
 // the operator discards it. A rejoin starts from raft's evidence, from a recorded conflict, or from nodedir.Rejoin.
 
-// MarkForRejoin makes the stopped node in dir replace its metadata by the cluster's at the next startup. It keeps its
+// markForRejoin makes the stopped node in dir replace its metadata by the cluster's at the next startup. It keeps its
 // identity and its logs, and waits with a MetadataConflict if it has changes that the cluster lacks.
-func MarkForRejoin(dir string) error {
+func markForRejoin(dir string) error {
 	if _, err := ReadOwner(dir); err != nil {
 		return err
 	}

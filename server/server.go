@@ -29,10 +29,10 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-// ErrStillStopping is returned by Shutdown, and by Run, when the broker did not come
+// errStillStopping is returned by Shutdown, and by Run, when the broker did not come
 // to rest in time: a disk does not answer. The process should end then. Nothing
 // acknowledged is lost: the next start recovers it.
-var ErrStillStopping = errors.New("server: graceful shutdown timed out; acknowledged records are safe and are recovered at the next startup")
+var errStillStopping = errors.New("server: graceful shutdown timed out; acknowledged records are safe and are recovered at the next startup")
 
 // adminStopTimeout is how long whoever asks about the broker may still take when all else has stopped.
 const adminStopTimeout = time.Second
@@ -146,7 +146,7 @@ const (
 // Run starts a broker and runs it until ctx ends or a part of it that it cannot
 // live without fails. It then stops in order: requests in flight have
 // Config.ShutdownTimeout to be answered, and the disk has as long again, 10 seconds at
-// least, to take what is not flushed. The error is ErrStillStopping if it does not.
+// least, to take what is not flushed. The error is errStillStopping if it does not.
 //
 // A node that finds its metadata diverged from the quorum's starts again, to repair or report that.
 func Run(ctx context.Context, config Config) error {
@@ -202,8 +202,8 @@ func (s *Server) AdminAddr() net.Addr {
 	return s.admin.Addr()
 }
 
-// ClusterID is the id of the cluster that the directory belongs to.
-func (s *Server) ClusterID() string { return s.identity.clusterID }
+// clusterID is the id of the cluster that the directory belongs to.
+func (s *Server) clusterID() string { return s.identity.clusterID }
 
 // Ready reports whether clients are served: from the end of Start to the begin of Shutdown, unless the disk is gone
 // or hangs. Single logs may have failed.
@@ -216,7 +216,7 @@ func (s *Server) Failed() <-chan error { return s.failed }
 // Shutdown stops the broker: no new connections, what is in flight is answered
 // until ctx ends, everything is flushed, files are closed and the directory
 // is free. It may be called again; all calls return the same. When a part has not
-// stopped some time after ctx, it returns ErrStillStopping and leaves that part
+// stopped some time after ctx, it returns errStillStopping and leaves that part
 // where it is. That time is extended while the engine keeps closing logs.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.shutdown.Do(func() {
@@ -262,7 +262,7 @@ func (s *Server) stopInTime(ctx context.Context) error {
 				}
 			}
 			s.config.Logger.Error("graceful shutdown timed out", "part", s.stoppingPart(), "logs", s.closingLogs())
-			return fmt.Errorf("%w (%s)", ErrStillStopping, s.stoppingPart())
+			return fmt.Errorf("%w (%s)", errStillStopping, s.stoppingPart())
 		}
 	}
 }

@@ -101,12 +101,12 @@ func TestWhatAClientProducedIsThereAfterARestart(t *testing.T) {
 	if got := strings.Join(consume(t, s, "orders", 10), " "); got != "0 1 2 3 4 5 6 7 8 9" {
 		t.Fatalf("before the restart: %s", got)
 	}
-	cluster := s.ClusterID()
+	cluster := s.clusterID()
 	stop(t, s)
 
 	s = start(t, testConfig(t, dir))
-	if s.ClusterID() != cluster {
-		t.Errorf("the cluster was %s and is %s", cluster, s.ClusterID())
+	if s.clusterID() != cluster {
+		t.Errorf("the cluster was %s and is %s", cluster, s.clusterID())
 	}
 	if got := strings.Join(consume(t, s, "orders", 10), " "); got != "0 1 2 3 4 5 6 7 8 9" {
 		t.Errorf("after the restart: %s", got)

@@ -18,7 +18,7 @@ var availableCores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
 // defaultShards is one shard per four cores, as far as the memory holds their tails
 // and any configured journal size.
-func (b Budget) defaultShards(cores int, journalBytes int64) int {
+func (b budget) defaultShards(cores int, journalBytes int64) int {
 	byMemory := b.TailBytes / max(shardTailBytesMin, 2*journalBytes)
 	return max(1, min((cores+coresPerShard-1)/coresPerShard, int(byMemory), engine.ShardsMax))
 }

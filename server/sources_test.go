@@ -134,7 +134,7 @@ func TestKafkaDataDirectoryIsRejectedUntouched(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Start(t.Context(), testConfig(t, dir))
-	if entries, _ := os.ReadDir(dir); !errors.Is(err, ErrNotOurs) || !strings.Contains(err.Error(), "Apache Kafka") || len(entries) != 1 {
+	if entries, _ := os.ReadDir(dir); !errors.Is(err, errNotOurs) || !strings.Contains(err.Error(), "Apache Kafka") || len(entries) != 1 {
 		t.Errorf("got %v; the directory has %v", err, entries)
 	}
 }

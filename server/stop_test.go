@@ -116,8 +116,8 @@ func TestADiskThatDoesNotAnswerDoesNotHoldTheStopForEver(t *testing.T) {
 		}
 	}
 	cancel() // the time for requests in flight is over
-	if err := <-stopped; !errors.Is(err, ErrStillStopping) {
-		t.Errorf("the stop ends with %v, want %v", err, ErrStillStopping)
+	if err := <-stopped; !errors.Is(err, errStillStopping) {
+		t.Errorf("the stop ends with %v, want %v", err, errStillStopping)
 	}
 	for _, line := range []string{"is still stopping", "shutdown timed out"} {
 		if !strings.Contains(log.String(), line) {

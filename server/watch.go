@@ -9,12 +9,12 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-// ErrEngineEnded is what Run returns, and Failed receives, when the storage engine
+// errEngineEnded is what Run returns, and Failed receives, when the storage engine
 // has ended by itself: its disk is gone.
-var ErrEngineEnded = errors.New("server: the storage engine has stopped")
+var errEngineEnded = errors.New("server: the storage engine has stopped")
 
-// ErrDirectoryGone is what Run returns, and Failed receives, when the data directory was removed or replaced while the broker used it.
-var ErrDirectoryGone = nodedir.ErrGone
+// errDirectoryGone is what Run returns, and Failed receives, when the data directory was removed or replaced while the broker used it.
+var errDirectoryGone = nodedir.ErrGone
 
 // directoryInterval is how often the data directory is looked for.
 const directoryInterval = time.Second
@@ -32,7 +32,7 @@ func (s *Server) watchDirectory() {
 		case <-ticker.C:
 		}
 		if !s.lock.Mounted() {
-			s.fail(fmt.Errorf("%w: %s", ErrDirectoryGone, s.config.DataDir))
+			s.fail(fmt.Errorf("%w: %s", errDirectoryGone, s.config.DataDir))
 			return
 		}
 		if err := s.checkMetadataFile(); err != nil {
@@ -67,7 +67,7 @@ func (s *Server) watch() {
 			select {
 			case <-s.stopping: // its end is Shutdown's doing
 			default:
-				s.fail(errors.Join(ErrEngineEnded, s.engine.Err()))
+				s.fail(errors.Join(errEngineEnded, s.engine.Err()))
 			}
 			return
 		case <-controller:

@@ -13,7 +13,7 @@ import (
 const zeroCopySetting = "ringlog.network.zero.copy"
 
 // pinnedBytes is how much memory sockets may keep alive beyond the budget.
-func (b Budget) pinnedBytes() int64 { return min(b.TailBytes/4, 512<<20) }
+func (b budget) pinnedBytes() int64 { return min(b.TailBytes/4, 512<<20) }
 
 // zeroCopy is the broker's use of package zerocopy.
 type zeroCopy struct {

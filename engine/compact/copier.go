@@ -168,7 +168,7 @@ func (c *Copier) stays(r *record.Record, expired bool) bool {
 		return false
 	}
 	if c.rules.Keys != nil {
-		if newest, ok := c.rules.Keys.Newest(HashOf(r.Key)); ok && r.Offset < newest {
+		if newest, ok := c.rules.Keys.Newest(hashOf(r.Key)); ok && r.Offset < newest {
 			c.Superseded++
 			return false
 		}

@@ -25,17 +25,17 @@ func (g *Group) Add(s *Segment, bytes int64, hasRecords bool) {
 	g.bytes, g.hasRecords = bytes, hasRecords
 }
 
-// Joins reports whether a chosen segment fits into the file that began with segment first and has so many bytes. The
+// joins reports whether a chosen segment fits into the file that began with segment first and has so many bytes. The
 // file must stay within segment.bytes and the offsets that one index can address. Only what has stayed of the earlier
 // segments counts, so a log of few keys ends up in few files at once.
-func (l Log) Joins(p Policy, d Decision, first int, bytes int64, next int) bool {
+func (l Log) joins(p Policy, d Decision, first int, bytes int64, next int) bool {
 	s := &l.Segments[next]
 	return d.Reason != Expired && bytes+s.Bytes <= p.SegmentBytes && s.NextOffset-1-l.Segments[first].BaseOffset <= spanMax
 }
 
 // JoinsGroup is Joins for a file that must also keep no record past its retention.
 func (l Log) JoinsGroup(p Policy, d Decision, g Group, next int) bool {
-	return l.Joins(p, d, g.First, g.bytes, next) && !g.delaysRetention(p, &l.Segments[next])
+	return l.joins(p, d, g.First, g.bytes, next) && !g.delaysRetention(p, &l.Segments[next])
 }
 
 func (g *Group) delaysRetention(p Policy, s *Segment) bool {

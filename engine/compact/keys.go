@@ -13,8 +13,8 @@ import (
 // a million keys with a probability of 3 in 10^8, and of a keyed one all but nobody could tell.)
 type Hash [16]byte
 
-// HashOf returns the hash of a key. It allocates nothing.
-func HashOf(key []byte) Hash {
+// hashOf returns the hash of a key. It allocates nothing.
+func hashOf(key []byte) Hash {
 	sum := sha256.Sum256(key)
 	return Hash(sum[:len(Hash{})])
 }

@@ -50,7 +50,7 @@ func (m *Mapper) addRecords(batch record.Batch) error {
 		if r.Offset < m.end || r.Key == nil {
 			continue
 		}
-		if !m.Keys.Put(HashOf(r.Key), r.Offset) {
+		if !m.Keys.Put(hashOf(r.Key), r.Offset) {
 			// The records behind it stay as they are. One of a key that was mapped before
 			// may be newer than the map says; that one then counts too, and is kept.
 			m.end, m.full = r.Offset, true

@@ -52,19 +52,19 @@ var pairPlan = plan{"pairs", func(seed uint64) Config {
 
 // randomPlan: long scripts, some of the states.
 var randomPlan = plan{"random", func(seed uint64) Config {
-	return Config{Seed: seed, Script: Random(seed, 20), Chance: 0.1, Cuts: 1, Kills: 0.5, Depth: 3, Nested: 0.003, Observed: 0.1}
+	return Config{Seed: seed, Script: random(seed, 20), Chance: 0.1, Cuts: 1, Kills: 0.5, Depth: 3, Nested: 0.003, Observed: 0.1}
 }}
 
 // deepPlan: one crash after another, and most of what is tried are crashes
 // inside recoveries.
 var deepPlan = plan{"deep", func(seed uint64) Config {
-	return Config{Seed: seed, Script: Random(seed*uint64(len(themes))+crashTheme, 20), Chance: 0.05, Cuts: 1, Kills: 1, Depth: 3, Nested: 0.02, Observed: 0.02}
+	return Config{Seed: seed, Script: random(seed*uint64(len(themes))+crashTheme, 20), Chance: 0.05, Cuts: 1, Kills: 1, Depth: 3, Nested: 0.02, Observed: 0.02}
 }}
 
 // segmentPlan: segments come and go on a slow disk, and a kill is often
 // followed by a power cut.
 var segmentPlan = plan{"segments", func(seed uint64) Config {
-	return Config{Seed: seed, Script: Random(seed*uint64(len(themes))+segmentTheme, 20), Chance: 0.2, Cuts: 1, Kills: 1, Depth: 2, Nested: 0.03, Observed: 0.02}
+	return Config{Seed: seed, Script: random(seed*uint64(len(themes))+segmentTheme, 20), Chance: 0.2, Cuts: 1, Kills: 1, Depth: 2, Nested: 0.03, Observed: 0.02}
 }}
 
 // tailPlan: batches that end where blocks end, each state of the disk while they
@@ -83,12 +83,12 @@ var tailPlan = plan{"tails", func(seed uint64) Config {
 
 // rotPlan: scripts without a crash, and then flipped bits.
 var rotPlan = plan{"rot", func(seed uint64) Config {
-	return Config{Seed: seed, Script: Random(seed*uint64(len(themes)), 30), Depth: 2, Rot: 60}
+	return Config{Seed: seed, Script: random(seed*uint64(len(themes)), 30), Depth: 2, Rot: 60}
 }}
 
 // killedRotPlan: the same after a kill, without a journal.
 var killedRotPlan = plan{"rot-killed", func(seed uint64) Config {
-	return Config{Seed: seed, Script: Random(seed*uint64(len(themes)), 12), Depth: 2, Rot: 60, RotKilled: true}
+	return Config{Seed: seed, Script: random(seed*uint64(len(themes)), 12), Depth: 2, Rot: 60, RotKilled: true}
 }}
 
 // shardsOf makes a plan of one: the same scripts on engines with up to three shards,
@@ -97,7 +97,7 @@ func shardsOf(p plan) plan {
 	return plan{p.name + "-shards", func(seed uint64) Config {
 		config := p.config(seed)
 		config.Shards = 3
-		config.Script = append(config.Script[:config.Quiet:config.Quiet], config.Script[config.Quiet:].WithMoves(seed)...)
+		config.Script = append(config.Script[:config.Quiet:config.Quiet], config.Script[config.Quiet:].withMoves(seed)...)
 		return config
 	}}
 }

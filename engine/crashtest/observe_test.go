@@ -11,7 +11,7 @@ import (
 // quietPlan: random scripts of which no crash is tried but those in the scripts
 // themselves: whatever is noticed, the observer noticed.
 var quietPlan = plan{"quiet", func(seed uint64) Config {
-	return Config{Seed: seed, Script: Random(seed, 20), Depth: 1}
+	return Config{Seed: seed, Script: random(seed, 20), Depth: 1}
 }}
 
 // Rules 1, 2, 6 and 9: an observer that sees only operations and frontiers

@@ -137,9 +137,9 @@ func JournalPairs() []Script {
 	return pairs
 }
 
-// WithMoves returns the script with a Move in the place of some operations that the
+// withMoves returns the script with a Move in the place of some operations that the
 // seed draws.
-func (s Script) WithMoves(seed uint64) Script {
+func (s Script) withMoves(seed uint64) Script {
 	dice := rand.New(rand.NewPCG(seed, 8))
 	moved := make(Script, len(s))
 	for i, op := range s {
@@ -201,8 +201,8 @@ var (
 	}
 )
 
-// Random draws a script of length operations; the theme goes by the seed.
-func Random(seed uint64, length int) Script {
+// random draws a script of length operations; the theme goes by the seed.
+func random(seed uint64, length int) Script {
 	return themes[seed%uint64(len(themes))].script(seed, length)
 }
 

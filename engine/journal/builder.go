@@ -23,7 +23,7 @@ type Builder struct {
 // the disk wants it. The memory is the builder's until Finish and must not change
 // until the write of what Finish returns has ended.
 func (b *Builder) Begin(memory []byte) {
-	if len(memory) == 0 || len(memory)%BlockBytes != 0 || len(memory) > FrameBytesMax {
+	if len(memory) == 0 || len(memory)%BlockBytes != 0 || len(memory) > frameBytesMax {
 		panic(fmt.Sprintf("journal: a frame in %d bytes of memory", len(memory)))
 	}
 	b.memory, b.end, b.table, b.entries, b.open = memory, headerBytes, b.table[:0], 0, false

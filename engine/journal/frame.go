@@ -10,9 +10,9 @@ import (
 // a multiple of it long.
 const BlockBytes = 4096
 
-// FrameBytesMax bounds a frame, so that lengths fit every int and a header
+// frameBytesMax bounds a frame, so that lengths fit every int and a header
 // that claims more is refused.
-const FrameBytesMax = 256 << 20
+const frameBytesMax = 256 << 20
 
 const formatVersion = 1
 
@@ -109,7 +109,7 @@ func (x *extent) bytes() int { return headerBytes + x.dataBytes + x.tableBytes }
 // sound says whether a frame of that extent can be. As unsigned numbers, because
 // four bytes can be negative where an int has no more.
 func (x *extent) sound() bool {
-	return uint(x.dataBytes) <= FrameBytesMax && uint(x.tableBytes) <= FrameBytesMax && x.bytes() <= FrameBytesMax &&
+	return uint(x.dataBytes) <= frameBytesMax && uint(x.tableBytes) <= frameBytesMax && x.bytes() <= frameBytesMax &&
 		uint(x.entries) <= uint(x.tableBytes/rowBytesMin)
 }
 

@@ -33,7 +33,7 @@ func dataBytesOfTable(table []byte, position int, lastOffset int64, budget *int)
 	for sum := 0; *budget > 0; *budget -= rowBytesMin {
 		var e Entry
 		length, _ := c.row(&e)
-		if c.bad || !e.sound() || length < record.HeaderBytes || length > uint64(FrameBytesMax-sum) {
+		if c.bad || !e.sound() || length < record.HeaderBytes || length > uint64(frameBytesMax-sum) {
 			break
 		}
 		if sum += int(length); e.LastOffset == lastOffset && (position-sum-headerBytes)%BlockBytes == 0 {

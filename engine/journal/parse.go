@@ -14,24 +14,24 @@ import (
 // Errors of Parse. It also returns segment.ErrNewerFormat and
 // *segment.CorruptError.
 var (
-	// ErrNoFrame is returned when no frame of this store begins at the block.
-	ErrNoFrame = errors.New("journal: no frame begins here")
-	// ErrShort is returned, as a *ShortError, when the frame is longer than the
+	// errNoFrame is returned when no frame of this store begins at the block.
+	errNoFrame = errors.New("journal: no frame begins here")
+	// errShort is returned, as a *ShortError, when the frame is longer than the
 	// bytes at hand.
-	ErrShort = errors.New("journal: the frame is longer than what was read")
+	errShort = errors.New("journal: the frame is longer than what was read")
 )
 
-// ShortError says how many bytes Parse needs. It unwraps to ErrShort. The header
+// ShortError says how many bytes Parse needs. It unwraps to errShort. The header
 // that says so is intact.
 type ShortError struct {
 	Bytes int // the whole frame, from its first byte
 }
 
 // Error says how long the frame is.
-func (e *ShortError) Error() string { return fmt.Sprintf("%v: %d bytes are needed", ErrShort, e.Bytes) }
+func (e *ShortError) Error() string { return fmt.Sprintf("%v: %d bytes are needed", errShort, e.Bytes) }
 
-// Unwrap returns ErrShort.
-func (e *ShortError) Unwrap() error { return ErrShort }
+// Unwrap returns errShort.
+func (e *ShortError) Unwrap() error { return errShort }
 
 // Frame is one that was read. It refers to the bytes that Parse was given.
 type Frame struct {
@@ -53,7 +53,7 @@ type row struct {
 // Parse reads the frame that begins with data, which may be longer than the
 // frame; data begins at a block of the ring. The error is
 //
-//   - ErrNoFrame: no frame of this store begins here (or its first bytes are
+//   - errNoFrame: no frame of this store begins here (or its first bytes are
 //     damaged, which is the same);
 //   - a *ShortError: the frame has more bytes than data;
 //   - segment.ErrNewerFormat;
@@ -79,7 +79,7 @@ func Skim(data []byte, store [16]byte) (Frame, error) {
 		return f, &ShortError{Bytes: BlockBytes}
 	}
 	if !bytes.Equal(data[:len(magic)], magic[:]) || !bytes.Equal(data[atStore:atStore+len(store)], store[:]) {
-		return f, ErrNoFrame
+		return f, errNoFrame
 	}
 	if crc, stored := crc32.Checksum(data[:atHeaderCRC], castagnoli), binary.LittleEndian.Uint32(data[atHeaderCRC:]); crc != stored {
 		return f, corrupt(atHeaderCRC, "header checksum %08x, computed %08x", stored, crc)
@@ -218,7 +218,7 @@ func (c *rowCursor) row(e *Entry) (dataBytes uint64, dataCRC uint32) {
 	e.Epoch = int32(uint32(c.uvarint(math.MaxUint32)))
 	e.Durable = e.PreviousEnd - int64(c.uvarint(uint64(e.PreviousEnd)))
 	e.HighWatermark = e.PreviousEnd - int64(c.uvarint(uint64(e.PreviousEnd)))
-	dataBytes = c.uvarint(FrameBytesMax)
+	dataBytes = c.uvarint(frameBytesMax)
 	if b := c.take(4); b != nil {
 		dataCRC = binary.LittleEndian.Uint32(b)
 	}

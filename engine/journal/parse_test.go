@@ -38,7 +38,7 @@ func TestEveryFlippedBitCostsWhatItMust(t *testing.T) {
 			f, err := Parse(frame, store)
 			switch {
 			case i < atVersion || i >= atStore && i < atRun:
-				if err != ErrNoFrame {
+				if err != errNoFrame {
 					t.Fatalf("byte %d is of the name of the frame: %v", i, err)
 				}
 			case i < headerBytes:
@@ -75,7 +75,7 @@ func TestEveryTruncationIsShort(t *testing.T) {
 			want = BlockBytes
 		}
 		var short *ShortError
-		if _, err := Parse(frame[:n], store); !errors.Is(err, ErrShort) || !errors.As(err, &short) || short.Bytes != want || errors.Is(err, ErrNoFrame) {
+		if _, err := Parse(frame[:n], store); !errors.Is(err, errShort) || !errors.As(err, &short) || short.Bytes != want || errors.Is(err, errNoFrame) {
 			t.Fatalf("%d bytes: %v", n, err)
 		}
 	}
@@ -149,7 +149,7 @@ func TestWhatIsNoFrame(t *testing.T) {
 		"the middle of one":   frame[BlockBytes:],
 		"a frame in a record": append([]byte("value: "), frame...),
 	} {
-		if _, err := Parse(block, store); err != ErrNoFrame {
+		if _, err := Parse(block, store); err != errNoFrame {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -204,9 +204,9 @@ func TestHostileHeaders(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, f, err)
 		}
 	}
-	large := sign(usual, extent{entries: 9_000_000, dataBytes: 1, tableBytes: FrameBytesMax - headerBytes - 1}, nil, nil, func([]byte) {})
+	large := sign(usual, extent{entries: 9_000_000, dataBytes: 1, tableBytes: frameBytesMax - headerBytes - 1}, nil, nil, func([]byte) {})
 	var short *ShortError
-	if _, err := Parse(large, store); !errors.As(err, &short) || short.Bytes != FrameBytesMax {
+	if _, err := Parse(large, store); !errors.As(err, &short) || short.Bytes != frameBytesMax {
 		t.Errorf("the largest frame: %v", err)
 	}
 	_, err := Parse(sign(usual, extent{}, nil, nil, func(header []byte) {

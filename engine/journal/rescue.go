@@ -29,7 +29,7 @@ func Rescue(data []byte) (f Frame) {
 	if header := withBitCorrected(data[:atHeaderCRC], binary.LittleEndian.Uint32(data[atHeaderCRC:])); header != nil {
 		x = f.take(header)
 	}
-	body := data[headerBytes:min(len(data), FrameBytesMax)]
+	body := data[headerBytes:min(len(data), frameBytesMax)]
 	if x.sound() && x.dataBytes+x.tableBytes <= len(body) {
 		if table := withBitCorrected(body[x.dataBytes:][:x.tableBytes], x.tableCRC); table != nil {
 			if f.rows, _ = parseTable(table, x.entries, body[:x.dataBytes]); f.rows != nil {

@@ -69,8 +69,8 @@ func (a Action) String() string {
 	return kindNames[a.Kind]
 }
 
-// Actions appends everything that may happen next, each in every way.
-func (m *Machine) Actions(s *State, to []Action) []Action {
+// actions appends everything that may happen next, each in every way.
+func (m *machine) actions(s *State, to []Action) []Action {
 	if s.stage != stageOpen {
 		to = append(to, Action{Kind: Recover})
 		if s.stage == stageNames && s.rots < m.Rots {
@@ -96,7 +96,7 @@ func (m *Machine) Actions(s *State, to []Action) []Action {
 	return m.crashes(s, to)
 }
 
-func (m *Machine) journalActions(s *State, to []Action) []Action {
+func (m *machine) journalActions(s *State, to []Action) []Action {
 	if m.canBuild(s) {
 		to = append(to, Action{Kind: Build})
 		if m.DurableWrites {
@@ -120,7 +120,7 @@ func (m *Machine) journalActions(s *State, to []Action) []Action {
 	return to
 }
 
-func (m *Machine) logActions(s *State, l uint8, to []Action) []Action {
+func (m *machine) logActions(s *State, l uint8, to []Action) []Action {
 	g := &s.logs[l]
 	if g.cutting != notCutting {
 		return append(to, Action{Kind: CutOn, Log: l})
@@ -158,14 +158,14 @@ func (m *Machine) logActions(s *State, l uint8, to []Action) []Action {
 	return m.manifestActions(s, l, to)
 }
 
-func (m *Machine) manifestActions(s *State, l uint8, to []Action) []Action {
+func (m *machine) manifestActions(s *State, l uint8, to []Action) []Action {
 	g := &s.logs[l]
 	if m.Rolls && g.second == 0 && g.next > 0 {
 		to = append(to, Action{Kind: Roll, Log: l})
 	}
 	if m.Rolls && g.second > 0 && !g.manifest.visible().sealed {
 		safe := g.safe
-		if m.Broken.breaks(SealAtDurable) {
+		if m.Broken.breaks(sealAtDurable) {
 			safe = m.durable(s, l)
 		}
 		if safe >= g.second {
@@ -186,7 +186,7 @@ func (m *Machine) manifestActions(s *State, l uint8, to []Action) []Action {
 }
 
 // Step does one thing that may happen.
-func (m *Machine) Step(s State, a Action) State {
+func (m *machine) Step(s State, a Action) State {
 	g := &s.logs[a.Log]
 	switch a.Kind {
 	case Append:
@@ -222,7 +222,7 @@ func (m *Machine) Step(s State, a Action) State {
 		m.flushDone(&s)
 	case Save:
 		s.checkpoint.submit(m.nextCheckpoint(&s))
-		if m.Broken.breaks(ReuseBeforeCheckpoint) {
+		if m.Broken.breaks(reuseBeforeCheckpoint) {
 			s.from = s.checkpoint.flight.from
 		}
 	case Saved:
@@ -242,7 +242,7 @@ func (m *Machine) Step(s State, a Action) State {
 }
 
 // publish raises what was promised.
-func (m *Machine) publish(s *State) {
+func (m *machine) publish(s *State) {
 	if s.stage != stageOpen {
 		return
 	}

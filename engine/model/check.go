@@ -3,7 +3,7 @@ package model
 import "fmt"
 
 // check says what is wrong with a state that an action led to, or "".
-func (m *Machine) check(before *State, a Action, s *State) string {
+func (m *machine) check(before *State, a Action, s *State) string {
 	if a.Kind == Build {
 		if wrong := m.checkReuse(before, s); wrong != "" {
 			return wrong
@@ -29,7 +29,7 @@ func (m *Machine) check(before *State, a Action, s *State) string {
 }
 
 // checkFrontiers: D ≤ next and S ≤ next, D ends a batch and never falls; HW is D.
-func (m *Machine) checkFrontiers(s *State, l uint8) string {
+func (m *machine) checkFrontiers(s *State, l uint8) string {
 	g := &s.logs[l]
 	durable := m.durable(s, l)
 	switch {
@@ -45,7 +45,7 @@ func (m *Machine) checkFrontiers(s *State, l uint8) string {
 
 // checkReuse: a place of the ring is not overwritten while published bytes of a
 // log that it holds are not durable in the segments, as the disk sees it.
-func (m *Machine) checkReuse(before, s *State) string {
+func (m *machine) checkReuse(before, s *State) string {
 	sequence := before.head
 	old := before.slots[m.slot(sequence)].visible()
 	if old.run != s.run {
@@ -68,7 +68,7 @@ func (m *Machine) checkReuse(before, s *State) string {
 
 // checkRecovered: everything promised is there with the same bytes, nothing that
 // was never appended or was cut away, and recovery gives the same each time.
-func (m *Machine) checkRecovered(s *State, l uint8) string {
+func (m *machine) checkRecovered(s *State, l uint8) string {
 	g := &s.logs[l]
 	read := m.readJournal(s)
 	r := m.merge(s, l, &read)
@@ -99,7 +99,7 @@ func (m *Machine) checkRecovered(s *State, l uint8) string {
 
 // unwitnessed says whether a damaged frame was the last word: nothing that can be
 // read calls it flushed, so it looks like a torn one.
-func (m *Machine) unwitnessed(s *State) bool {
+func (m *machine) unwitnessed(s *State) bool {
 	if s.rotten == 0 {
 		return false
 	}

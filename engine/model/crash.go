@@ -10,7 +10,7 @@ func (c *choice) take(outcomes int) int {
 }
 
 // outcomes is how many states of the disk a crash may leave.
-func (m *Machine) outcomes(s *State, kill bool) uint32 {
+func (m *machine) outcomes(s *State, kill bool) uint32 {
 	n := s.checkpoint.outcomes(kill)
 	for i := range m.Slots {
 		n *= s.slots[i].outcomes(kill)
@@ -26,7 +26,7 @@ func (m *Machine) outcomes(s *State, kill bool) uint32 {
 }
 
 // crashes appends every crash in every outcome.
-func (m *Machine) crashes(s *State, to []Action) []Action {
+func (m *machine) crashes(s *State, to []Action) []Action {
 	if s.crashes >= m.Crashes {
 		return to
 	}
@@ -42,7 +42,7 @@ func (m *Machine) crashes(s *State, to []Action) []Action {
 }
 
 // crash ends the process or the power: one outcome stays on the disk, nothing in memory.
-func (m *Machine) crash(s *State, a Action) {
+func (m *machine) crash(s *State, a Action) {
 	kill, outcome := a.Kind == ProcessEnd, choice(a.Choice)
 	wasOpen := s.stage == stageOpen
 	s.checkpoint.crash(kill, outcome.take(s.checkpoint.outcomes(kill)))
@@ -98,7 +98,7 @@ func (g *log) forget() {
 }
 
 // rottable appends the damage of every frame that a recovery would read.
-func (m *Machine) rottable(s *State, to []Action) []Action {
+func (m *machine) rottable(s *State, to []Action) []Action {
 	c := s.checkpoint.visible()
 	for i := range m.Slots {
 		if f := s.slots[i].visible(); f.run == c.run && f.sequence >= c.from {
@@ -109,7 +109,7 @@ func (m *Machine) rottable(s *State, to []Action) []Action {
 }
 
 // rot damages a frame, and all there is of it.
-func (m *Machine) rot(s *State, sequence uint8) {
+func (m *machine) rot(s *State, sequence uint8) {
 	s.rots++
 	s.rotten = sequence
 	s.slots[m.slot(sequence)] = place[frame]{}

@@ -46,7 +46,7 @@ type origin struct {
 // (0 is no bound), statesMax states, or all, and stops at the first that is
 // wrong. States are told apart by a hash of 64 bits: among ten million, two
 // differ and share one with a probability of 3 in a million.
-func (m *Machine) Explore(depth, statesMax int) (report Report) {
+func (m *machine) Explore(depth, statesMax int) (report Report) {
 	start := m.Start()
 	level := []State{start}
 	first := int32(0) // number of level[0]
@@ -56,7 +56,7 @@ func (m *Machine) Explore(depth, statesMax int) (report Report) {
 	for ; len(level) > 0 && (depth == 0 || report.Depth < depth); report.Depth++ {
 		var next []State
 		for i := range level {
-			actions = m.Actions(&level[i], actions[:0])
+			actions = m.actions(&level[i], actions[:0])
 			for _, a := range actions {
 				s := m.Step(level[i], a)
 				report.Steps++
@@ -106,12 +106,12 @@ const crashOdds = 24
 
 // Walk does random actions, as many as length, and starts over when there is
 // nothing left to do, as often as there is length for it.
-func (m *Machine) Walk(seed uint64, length int) (report Report) {
+func (m *machine) Walk(seed uint64, length int) (report Report) {
 	dice := rand.New(rand.NewPCG(seed, 3))
 	var actions []Action
 	s := m.Start()
 	for report.Steps < length {
-		actions = m.Actions(&s, actions[:0])
+		actions = m.actions(&s, actions[:0])
 		crashes := 0
 		for crashes < len(actions) && isCrash(actions[len(actions)-1-crashes].Kind) {
 			crashes++

@@ -2,7 +2,7 @@ package model
 
 // canBuild says whether a frame may be built: something waits, and the ring has
 // a place for it that nobody needs.
-func (m *Machine) canBuild(s *State) bool {
+func (m *machine) canBuild(s *State) bool {
 	if s.head-s.from >= m.Slots || s.head > m.Frames || m.inFlight(s) >= m.Flights || s.slots[m.slot(s.head)].flying {
 		return false
 	}
@@ -14,7 +14,7 @@ func (m *Machine) canBuild(s *State) bool {
 	return false
 }
 
-func (m *Machine) inFlight(s *State) uint8 {
+func (m *machine) inFlight(s *State) uint8 {
 	n := uint8(0)
 	for i := range s.slots {
 		if s.slots[i].flying && s.writes[i] != failedWrite {
@@ -31,7 +31,7 @@ func (g *log) waits() bool {
 }
 
 // build makes a frame of everything that waits and submits it.
-func (m *Machine) build(s *State, write frameWrite) {
+func (m *machine) build(s *State, write frameWrite) {
 	f := frame{run: s.run, sequence: s.head, flushed: s.flushed}
 	for l := range m.Logs {
 		g := &s.logs[l]
@@ -49,7 +49,7 @@ func (m *Machine) build(s *State, write frameWrite) {
 }
 
 // frameDone completes the write of a frame. A durable write covers no other frame.
-func (m *Machine) frameDone(s *State, a Action) {
+func (m *machine) frameDone(s *State, a Action) {
 	switch i := m.slot(a.At); {
 	case frameWrite(a.Choice) == failedWrite:
 		s.writes[i] = failedWrite // it stays in flight for the disk: a crash may keep it, and no flush covers it
@@ -62,18 +62,18 @@ func (m *Machine) frameDone(s *State, a Action) {
 }
 
 // release raises flushed to a sequence, and then over the frames that their own writes have made durable.
-func (m *Machine) release(s *State, to uint8) {
+func (m *machine) release(s *State, to uint8) {
 	to = max(to, s.flushed) // durable writes can overtake a flush
 	for sequence := to + 1; sequence < s.head; sequence++ {
 		i := m.slot(sequence)
-		var skippedBy Rules
+		var skippedBy rules
 		switch {
 		case s.writes[i] == failedWrite:
-			skippedBy = ReleaseAfterFailure
+			skippedBy = releaseAfterFailure
 		case s.slots[i].flying:
-			skippedBy = ReleaseOutOfOrder
+			skippedBy = releaseOutOfOrder
 		case s.writes[i] == plainWrite:
-			skippedBy = DurableCoversEarlier
+			skippedBy = durableCoversEarlier
 		default:
 			to = sequence
 			continue
@@ -89,11 +89,11 @@ func (m *Machine) release(s *State, to uint8) {
 
 // flushTarget is the sequence up to which a flush submitted now makes frames
 // durable: the write of each, and of every earlier one, has completed.
-func (m *Machine) flushTarget(s *State) uint8 {
+func (m *machine) flushTarget(s *State) uint8 {
 	switch {
-	case m.Broken.breaks(JournalFlushCoversInFlight):
+	case m.Broken.breaks(journalFlushCoversInFlight):
 		return s.head - 1
-	case m.Broken.breaks(ReleaseBehindHole):
+	case m.Broken.breaks(releaseBehindHole):
 		to := s.flushed
 		for sequence := s.flushed + 1; sequence < s.head; sequence++ {
 			if !s.slots[m.slot(sequence)].flying {
@@ -105,13 +105,13 @@ func (m *Machine) flushTarget(s *State) uint8 {
 	return m.completedFrames(s)
 }
 
-func (m *Machine) journalFlushed(s *State) {
+func (m *machine) journalFlushed(s *State) {
 	for i := range s.slots {
 		s.slots[i].harden()
 	}
 	m.release(s, s.flushTo)
 	s.flushTo = 0
-	if m.Broken.breaks(JournalFlushRaisesS) {
+	if m.Broken.breaks(journalFlushRaisesS) {
 		for l := range m.Logs {
 			g := &s.logs[l]
 			g.safe = max(g.safe, m.completed(g))
@@ -120,7 +120,7 @@ func (m *Machine) journalFlushed(s *State) {
 }
 
 // entersInFlight says whether a frame that is not flushed has an entry of the log.
-func (m *Machine) entersInFlight(s *State, l uint8) bool {
+func (m *machine) entersInFlight(s *State, l uint8) bool {
 	for sequence := s.flushed + 1; sequence < s.head; sequence++ {
 		if e := m.frameOf(s, sequence).entries[l]; e.first < e.last {
 			return true
@@ -129,17 +129,17 @@ func (m *Machine) entersInFlight(s *State, l uint8) bool {
 	return false
 }
 
-func (m *Machine) canGoDirect(s *State, l uint8) bool {
+func (m *machine) canGoDirect(s *State, l uint8) bool {
 	g := &s.logs[l]
-	return !g.direct && g.next > g.entered && (m.Broken.breaks(AnyWay|DirectDuringEntry) || !m.entersInFlight(s, l))
+	return !g.direct && g.next > g.entered && (m.Broken.breaks(anyWay|directDuringEntry) || !m.entersInFlight(s, l))
 }
 
-func (m *Machine) canGoJournal(g *log) bool {
-	return g.direct && boundary(g.submitted()) && (m.Broken.breaks(AnyWay|BackBeforeFlush) || g.submitted() <= g.safe)
+func (m *machine) canGoJournal(g *log) bool {
+	return g.direct && boundary(g.submitted()) && (m.Broken.breaks(anyWay|backBeforeFlush) || g.submitted() <= g.safe)
 }
 
 // wantsCheckpoint says whether a checkpoint would free space or shorten a scan.
-func (m *Machine) wantsCheckpoint(s *State) bool {
+func (m *machine) wantsCheckpoint(s *State) bool {
 	next, last := m.nextCheckpoint(s), &s.checkpoint.durable
 	if next.from != last.from {
 		return true
@@ -153,7 +153,7 @@ func (m *Machine) wantsCheckpoint(s *State) bool {
 }
 
 // nextCheckpoint is what a checkpoint says that is written now.
-func (m *Machine) nextCheckpoint(s *State) checkpoint {
+func (m *machine) nextCheckpoint(s *State) checkpoint {
 	c := checkpoint{run: s.run, flushed: s.flushed}
 	for l := range m.Logs {
 		g := &s.logs[l]
@@ -170,23 +170,23 @@ func (m *Machine) nextCheckpoint(s *State) checkpoint {
 }
 
 // flushedEnd is S as a checkpoint takes it.
-func (m *Machine) flushedEnd(g *log) uint8 {
+func (m *machine) flushedEnd(g *log) uint8 {
 	safe := m.safeNamed(g)
-	if m.Broken.breaks(CheckpointBeforeSync) {
+	if m.Broken.breaks(checkpointBeforeSync) {
 		safe = max(safe, g.captured)
 	}
 	return safe
 }
 
-func (m *Machine) forgotten(g *log) bool {
-	if m.Broken.breaks(ForgetAsked) {
+func (m *machine) forgotten(g *log) bool {
+	if m.Broken.breaks(forgetAsked) {
 		return g.manifest.latest().deleted
 	}
 	return !g.alive()
 }
 
 // needs says whether the segments of a log still need an entry of a frame.
-func (m *Machine) needs(s *State, sequence uint8) bool {
+func (m *machine) needs(s *State, sequence uint8) bool {
 	for l := range m.Logs {
 		g := &s.logs[l]
 		e := m.frameOf(s, sequence).entries[l]
@@ -194,7 +194,7 @@ func (m *Machine) needs(s *State, sequence uint8) bool {
 			continue
 		}
 		safe := m.flushedEnd(g)
-		if m.Broken.breaks(FromByWritten) {
+		if m.Broken.breaks(fromByWritten) {
 			safe = max(safe, m.completed(g))
 		}
 		if e.last > safe {

@@ -1,7 +1,7 @@
 package model
 
 // stepManifest does what changes a log's files, but for their bytes.
-func (m *Machine) stepManifest(s *State, a Action) {
+func (m *machine) stepManifest(s *State, a Action) {
 	g := &s.logs[a.Log]
 	next := g.manifest.visible()
 	switch a.Kind {
@@ -32,10 +32,10 @@ func (m *Machine) stepManifest(s *State, a Action) {
 
 // canCut says whether a truncation may begin to be recorded: what lies below
 // the cut is flushed in the segments, and no write of them is under way.
-func (m *Machine) canCut(s *State, l, at uint8) bool {
+func (m *machine) canCut(s *State, l, at uint8) bool {
 	g := &s.logs[l]
 	safe := m.safeNamed(g)
-	if m.Broken.breaks(TruncateAtDurable) {
+	if m.Broken.breaks(truncateAtDurable) {
 		safe = m.durable(s, l)
 	}
 	for i := range g.blocks {
@@ -47,7 +47,7 @@ func (m *Machine) canCut(s *State, l, at uint8) bool {
 }
 
 // cutOn is the next step of a truncation.
-func (m *Machine) cutOn(g *log) {
+func (m *machine) cutOn(g *log) {
 	at := g.cut - 1
 	switch g.cutting {
 	case cutRecording:
@@ -86,10 +86,10 @@ func (g *log) flush() {
 }
 
 // raised is the manifest of a log whose cut is done.
-func (m *Machine) raised(g *log) manifest {
+func (m *machine) raised(g *log) manifest {
 	next := g.manifest.visible()
 	next.cut = 0
-	if !m.Broken.breaks(GenerationStays) {
+	if !m.Broken.breaks(generationStays) {
 		next.generation++
 	}
 	return next

@@ -15,7 +15,7 @@ type journalRead struct {
 
 // readJournal orders the frames by sequence and finds the journal's end: the
 // first bad frame that no later one calls flushed.
-func (m *Machine) readJournal(s *State) (read journalRead) {
+func (m *machine) readJournal(s *State) (read journalRead) {
 	c := s.checkpoint.visible()
 	flushed := c.flushed
 	for i := range m.Slots {
@@ -27,9 +27,9 @@ func (m *Machine) readJournal(s *State) (read journalRead) {
 		f := s.slots[m.slot(sequence)].visible()
 		if f.run != c.run || f.sequence != sequence {
 			switch {
-			case m.Broken.breaks(BehindEndApplied):
+			case m.Broken.breaks(behindEndApplied):
 				continue
-			case sequence > flushed || m.Broken.breaks(BadFrameEnds):
+			case sequence > flushed || m.Broken.breaks(badFrameEnds):
 				return read
 			}
 			f = frame{}
@@ -54,7 +54,7 @@ func (g *log) scan(i, limit uint8) uint8 {
 }
 
 // merge is rule 9 for one log.
-func (m *Machine) merge(s *State, l uint8, read *journalRead) (r merged) {
+func (m *machine) merge(s *State, l uint8, read *journalRead) (r merged) {
 	g := &s.logs[l]
 	named, saved := g.manifest.visible(), s.checkpoint.visible().logs[l]
 	start, promised := uint8(0), uint8(0)
@@ -66,7 +66,7 @@ func (m *Machine) merge(s *State, l uint8, read *journalRead) (r merged) {
 	}
 	limit := uint8(blocksMax)
 	r.end = g.scan(start, limit)
-	if m.Broken.breaks(DropBeforeMerge) && r.end < named.second {
+	if m.Broken.breaks(dropBeforeMerge) && r.end < named.second {
 		limit = named.second
 	}
 	for i := range limit {
@@ -80,10 +80,10 @@ func (m *Machine) merge(s *State, l uint8, read *journalRead) (r merged) {
 			unproven = true
 			continue
 		}
-		if e.first == e.last || e.generation != named.generation && !m.Broken.breaks(OlderGenerationApplied) {
+		if e.first == e.last || e.generation != named.generation && !m.Broken.breaks(olderGenerationApplied) {
 			continue
 		}
-		if e.first > r.end && !m.Broken.breaks(GapSkipped) {
+		if e.first > r.end && !m.Broken.breaks(gapSkipped) {
 			break
 		}
 		unproven = false
@@ -107,7 +107,7 @@ func (m *Machine) merge(s *State, l uint8, read *journalRead) (r merged) {
 	if r.end < promised {
 		r.corrupt = "it ends below what was recorded as durable"
 	}
-	if !m.Broken.breaks(KeepLeftovers) {
+	if !m.Broken.breaks(keepLeftovers) {
 		for i := r.end; i < blocksMax; i++ {
 			r.tags[i] = 0
 		}
@@ -117,13 +117,13 @@ func (m *Machine) merge(s *State, l uint8, read *journalRead) (r merged) {
 
 // recover does the next step of a recovery. Each can be the last one before
 // another crash, and all are found again from what is visible.
-func (m *Machine) recover(s *State) {
+func (m *machine) recover(s *State) {
 	switch s.stage {
 	case stageNames:
 		s.stage = stageMerge
 		for l := range m.Logs {
 			g := &s.logs[l]
-			if !m.Broken.breaks(NamesTrusted) {
+			if !m.Broken.breaks(namesTrusted) {
 				g.manifest.flush()
 			}
 			if g.recovers() && g.manifest.visible().cut > 0 {
@@ -149,12 +149,12 @@ func (m *Machine) recover(s *State) {
 	case stageMerge:
 		m.applyNext(s)
 	case stageSync:
-		if !m.Broken.breaks(CheckpointBeforeMerged) {
+		if !m.Broken.breaks(checkpointBeforeMerged) {
 			m.syncAll(s)
 		}
 		s.checkpoint.submit(m.recoveredCheckpoint(s))
 		s.stage = stageCheckpoint
-		if m.Broken.breaks(OpenBeforeCheckpoint) {
+		if m.Broken.breaks(openBeforeCheckpoint) {
 			m.open(s)
 		}
 	case stageCheckpoint:
@@ -166,7 +166,7 @@ func (m *Machine) recover(s *State) {
 
 func (g *log) recovers() bool { return g.alive() && !g.fenced }
 
-func (m *Machine) eachCut(s *State, do func(g *log, at uint8)) {
+func (m *machine) eachCut(s *State, do func(g *log, at uint8)) {
 	for l := range m.Logs {
 		g := &s.logs[l]
 		if at := g.manifest.visible().cut; at > 0 && g.recovers() {
@@ -177,7 +177,7 @@ func (m *Machine) eachCut(s *State, do func(g *log, at uint8)) {
 
 // applyNext writes the first block that differs from what the merge says, and
 // goes on when there is none.
-func (m *Machine) applyNext(s *State) {
+func (m *machine) applyNext(s *State) {
 	read := m.readJournal(s)
 	for l := range m.Logs {
 		g := &s.logs[l]
@@ -200,7 +200,7 @@ func (m *Machine) applyNext(s *State) {
 }
 
 // syncAll is a syncfs with its fdatasync.
-func (m *Machine) syncAll(s *State) {
+func (m *machine) syncAll(s *State) {
 	for i := range s.slots {
 		s.slots[i].flush()
 	}
@@ -210,10 +210,10 @@ func (m *Machine) syncAll(s *State) {
 }
 
 // recoveredCheckpoint begins a run in which the ring is empty.
-func (m *Machine) recoveredCheckpoint(s *State) checkpoint {
+func (m *machine) recoveredCheckpoint(s *State) checkpoint {
 	last := s.checkpoint.visible()
 	c := checkpoint{run: last.run + 1, from: 1}
-	if m.Broken.breaks(RunStays) {
+	if m.Broken.breaks(runStays) {
 		c.run = last.run
 	}
 	for l := range m.Logs {
@@ -229,7 +229,7 @@ func (m *Machine) recoveredCheckpoint(s *State) checkpoint {
 }
 
 // open begins the next run on what the recovery made durable.
-func (m *Machine) open(s *State) {
+func (m *machine) open(s *State) {
 	c := s.checkpoint.latest()
 	s.stage, s.byKill = stageOpen, false
 	s.run, s.from, s.head, s.flushed = c.run, 1, 1, 0

@@ -60,7 +60,7 @@ func TestEveryState(t *testing.T) {
 	explored := 0
 	explore := func(name string, scope Scope, statesMax int) {
 		t.Run(name, func(t *testing.T) {
-			r := (&Machine{Scope: scope}).Explore(0, statesMax)
+			r := (&machine{Scope: scope}).Explore(0, statesMax)
 			explored += r.States
 			t.Log(&r)
 			if r.Wrong != "" {
@@ -113,7 +113,7 @@ func (c Scope) has(k Kind) bool {
 
 // The same on long ways through a scope that nobody can explore as a whole.
 func TestRandomWalks(t *testing.T) {
-	m := Machine{Scope: everything}
+	m := machine{Scope: everything}
 	steps := 0
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
 		r := m.Walk(seed, 2000)
@@ -130,43 +130,43 @@ func TestRandomWalks(t *testing.T) {
 // alone is enough: both must be broken before a promise is.
 func TestEveryBrokenRuleIsNoticed(t *testing.T) {
 	for _, row := range []struct {
-		broken Rules
+		broken rules
 		scope  string
 	}{
-		{FlushCoversInFlight, "tiny"},
-		{JournalFlushCoversInFlight, "tiny"},
-		{ReleaseBehindHole, "tiny"},
-		{WriteBehindHole, "tiny"},
-		{SplitBatch, "tiny"},
-		{FlushOneFile, "segments"},
-		{JournalFlushRaisesS, "tiny"},
-		{JWithoutContiguity | BackBeforeFlush, "tiny"},
-		{JFromAboveS | BackBeforeFlush, "tiny"},
-		{ReuseBeforeCheckpoint, "lives"},
-		{CheckpointBeforeSync, "tiny"},
-		{FromByWritten, "tiny"},
-		{SyncWithoutFlush, "tiny"},
-		{OlderGenerationApplied, "cuts"},
-		{GenerationStays, "cuts"},
-		{TruncateAtDurable, "cuts"},
-		{SealAtDurable, "segments"},
-		{UnnamedReleased, "segments"},
-		{GapSkipped, "rot"},
-		{GapSkipped | BackBeforeFlush, "tiny"},
-		{GapSkipped | BehindEndApplied, "tiny"},
-		{BadFrameEnds, "rot"},
-		{RunStays, "lives"},
-		{OpenBeforeCheckpoint, "lives"},
-		{CheckpointBeforeMerged, "lives"},
-		{NamesTrusted, "names"},
-		{KeepLeftovers, "lives"},
-		{ForgetAsked, "deletes"},
-		{DropBeforeMerge, "segments"},
-		{ReleaseOutOfOrder, "durable"},
-		{DurableCoversEarlier, "durable"},
-		{ReleaseAfterFailure, "durable"},
+		{flushCoversInFlight, "tiny"},
+		{journalFlushCoversInFlight, "tiny"},
+		{releaseBehindHole, "tiny"},
+		{writeBehindHole, "tiny"},
+		{splitBatch, "tiny"},
+		{flushOneFile, "segments"},
+		{journalFlushRaisesS, "tiny"},
+		{jWithoutContiguity | backBeforeFlush, "tiny"},
+		{jFromAboveS | backBeforeFlush, "tiny"},
+		{reuseBeforeCheckpoint, "lives"},
+		{checkpointBeforeSync, "tiny"},
+		{fromByWritten, "tiny"},
+		{syncWithoutFlush, "tiny"},
+		{olderGenerationApplied, "cuts"},
+		{generationStays, "cuts"},
+		{truncateAtDurable, "cuts"},
+		{sealAtDurable, "segments"},
+		{unnamedReleased, "segments"},
+		{gapSkipped, "rot"},
+		{gapSkipped | backBeforeFlush, "tiny"},
+		{gapSkipped | behindEndApplied, "tiny"},
+		{badFrameEnds, "rot"},
+		{runStays, "lives"},
+		{openBeforeCheckpoint, "lives"},
+		{checkpointBeforeMerged, "lives"},
+		{namesTrusted, "names"},
+		{keepLeftovers, "lives"},
+		{forgetAsked, "deletes"},
+		{dropBeforeMerge, "segments"},
+		{releaseOutOfOrder, "durable"},
+		{durableCoversEarlier, "durable"},
+		{releaseAfterFailure, "durable"},
 	} {
-		m := Machine{Scope: scopes[row.scope], Broken: row.broken}
+		m := machine{Scope: scopes[row.scope], Broken: row.broken}
 		r := m.Explore(0, 1_000_000)
 		if r.Wrong == "" {
 			t.Errorf("%s: not noticed in %q: %s", row.broken, row.scope, &r)
@@ -180,7 +180,7 @@ func TestEveryBrokenRuleIsNoticed(t *testing.T) {
 }
 
 // replay does a trace and says what is wrong at its end.
-func (m *Machine) replay(trace []Action) (wrong string) {
+func (m *machine) replay(trace []Action) (wrong string) {
 	s := m.Start()
 	for _, a := range trace {
 		before := s
@@ -196,19 +196,19 @@ func (m *Machine) replay(trace []Action) (wrong string) {
 func TestSpareRules(t *testing.T) {
 	testenv.SoakOnly(t)
 	for _, row := range []struct {
-		broken Rules
+		broken rules
 		why    string
 		scopes []string
 	}{
-		{AnyWay, "J counts an entry only when S or J has reached its beginning, and a merge stops at a gap", []string{"tiny", "segments"}},
-		{JWithoutContiguity, "an entry begins at D or at the end of the one before, because of the ways", []string{"tiny", "two logs"}},
-		{JWithoutContiguity | DirectDuringEntry, "the entry in flight begins at or below what goes direct", []string{"tiny", "two logs"}},
-		{GapSkipped, "frames are released in order, and entries have no gaps because of the ways", []string{"tiny", "two logs"}},
-		{BehindEndApplied, "what lies behind the end is true or lies behind a gap", []string{"tiny", "two logs"}},
-		{JournaledUncapped, "a merge writes into the last segment that is named", []string{"segments", "names"}},
+		{anyWay, "J counts an entry only when S or J has reached its beginning, and a merge stops at a gap", []string{"tiny", "segments"}},
+		{jWithoutContiguity, "an entry begins at D or at the end of the one before, because of the ways", []string{"tiny", "two logs"}},
+		{jWithoutContiguity | directDuringEntry, "the entry in flight begins at or below what goes direct", []string{"tiny", "two logs"}},
+		{gapSkipped, "frames are released in order, and entries have no gaps because of the ways", []string{"tiny", "two logs"}},
+		{behindEndApplied, "what lies behind the end is true or lies behind a gap", []string{"tiny", "two logs"}},
+		{journaledUncapped, "a merge writes into the last segment that is named", []string{"segments", "names"}},
 	} {
 		for _, name := range row.scopes {
-			r := (&Machine{Scope: scopes[name], Broken: row.broken}).Explore(0, 1_000_000)
+			r := (&machine{Scope: scopes[name], Broken: row.broken}).Explore(0, 1_000_000)
 			if r.Wrong != "" || !r.Complete {
 				t.Errorf("%s, although %s: %s", row.broken, row.why, &r)
 			}
@@ -217,7 +217,7 @@ func TestSpareRules(t *testing.T) {
 }
 
 func TestEveryRuleHasAName(t *testing.T) {
-	if Rules(1)<<(len(ruleNames)-1) != ReleaseAfterFailure {
+	if rules(1)<<(len(ruleNames)-1) != releaseAfterFailure {
 		t.Fatalf("%d names", len(ruleNames))
 	}
 }

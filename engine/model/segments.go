@@ -24,12 +24,12 @@ func (g *log) oneFile(written uint8) bool {
 	return g.second == 0 || written <= g.second || g.safe >= g.second
 }
 
-func (m *Machine) canFlushLog(g *log) bool {
+func (m *machine) canFlushLog(g *log) bool {
 	written := m.completed(g)
-	return written > g.safe && (g.oneFile(written) || m.Broken.breaks(FlushOneFile))
+	return written > g.safe && (g.oneFile(written) || m.Broken.breaks(flushOneFile))
 }
 
-func (m *Machine) canFlushAll(s *State) bool {
+func (m *machine) canFlushAll(s *State) bool {
 	for l := range m.Logs {
 		if g := &s.logs[l]; g.alive() && !g.fenced && g.cutting == notCutting && m.completed(g) > g.safe {
 			return true
@@ -39,7 +39,7 @@ func (m *Machine) canFlushAll(s *State) bool {
 }
 
 // submitFlush notes what a flush makes durable of each log: what had completed.
-func (m *Machine) submitFlush(s *State, a Action) {
+func (m *machine) submitFlush(s *State, a Action) {
 	s.flushing = true
 	for l := range m.Logs {
 		g := &s.logs[l]
@@ -55,10 +55,10 @@ func (m *Machine) submitFlush(s *State, a Action) {
 				first = g.second
 			}
 		}
-		if m.Broken.breaks(FlushCoversInFlight) {
+		if m.Broken.breaks(flushCoversInFlight) {
 			g.captured = g.submitted()
 		}
-		if a.Kind == FlushAll && m.Broken.breaks(SyncWithoutFlush) {
+		if a.Kind == FlushAll && m.Broken.breaks(syncWithoutFlush) {
 			continue
 		}
 		for i := first; i < last; i++ {
@@ -67,7 +67,7 @@ func (m *Machine) submitFlush(s *State, a Action) {
 	}
 }
 
-func (m *Machine) flushDone(s *State) {
+func (m *machine) flushDone(s *State) {
 	s.flushing = false
 	for l := range m.Logs {
 		g := &s.logs[l]

@@ -153,14 +153,14 @@ type State struct {
 	cuts, rots       uint8
 }
 
-// Machine is a scope and the rules that it keeps.
-type Machine struct {
+// machine is a scope and the rules that it keeps.
+type machine struct {
 	Scope
-	Broken Rules
+	Broken rules
 }
 
 // Start is an empty shard at its first run.
-func (m *Machine) Start() State {
+func (m *machine) Start() State {
 	s := State{run: 1, from: 1, head: 1}
 	s.checkpoint.durable = checkpoint{run: 1, from: 1}
 	for l := range m.Logs {
@@ -173,10 +173,10 @@ func (m *Machine) Start() State {
 }
 
 // slot is where a frame of this sequence lies.
-func (m *Machine) slot(sequence uint8) uint8 { return sequence % m.Slots }
+func (m *machine) slot(sequence uint8) uint8 { return sequence % m.Slots }
 
 // frameOf is the frame with this sequence as the engine remembers it.
-func (m *Machine) frameOf(s *State, sequence uint8) *frame {
+func (m *machine) frameOf(s *State, sequence uint8) *frame {
 	p := &s.slots[m.slot(sequence)]
 	f := p.latest()
 	return &f
@@ -194,15 +194,15 @@ func (g *log) named() uint8 {
 }
 
 // completed is W.
-func (m *Machine) completed(g *log) uint8 {
+func (m *machine) completed(g *log) uint8 {
 	end := uint8(0)
 	for i := range g.next {
 		switch {
 		case g.done&(1<<i) == 0:
-			if !m.Broken.breaks(WriteBehindHole) {
+			if !m.Broken.breaks(writeBehindHole) {
 				return end
 			}
-		case boundary(i+1) || m.Broken.breaks(SplitBatch):
+		case boundary(i+1) || m.Broken.breaks(splitBatch):
 			end = i + 1
 		}
 	}
@@ -210,8 +210,8 @@ func (m *Machine) completed(g *log) uint8 {
 }
 
 // safeNamed is S as far as names are durable.
-func (m *Machine) safeNamed(g *log) uint8 {
-	if m.Broken.breaks(UnnamedReleased) {
+func (m *machine) safeNamed(g *log) uint8 {
+	if m.Broken.breaks(unnamedReleased) {
 		return g.safe
 	}
 	return min(g.safe, g.named())
@@ -219,15 +219,15 @@ func (m *Machine) safeNamed(g *log) uint8 {
 
 // journaled is where the unbroken run of entries ends that begins at or below
 // safe, in the frames up to a sequence: J, or its written twin J'.
-func (m *Machine) journaled(s *State, l, safe, to uint8) uint8 {
+func (m *machine) journaled(s *State, l, safe, to uint8) uint8 {
 	generation := s.logs[l].manifest.visible().generation
-	end, begun := safe, !m.Broken.breaks(JFromAboveS)
+	end, begun := safe, !m.Broken.breaks(jFromAboveS)
 	for sequence := s.from; sequence <= to; sequence++ {
 		e := m.frameOf(s, sequence).entries[l]
 		if e.first == e.last || e.generation != generation {
 			continue
 		}
-		if e.first <= end || !begun || m.Broken.breaks(JWithoutContiguity) {
+		if e.first <= end || !begun || m.Broken.breaks(jWithoutContiguity) {
 			end = max(end, e.last)
 		}
 		begun = true
@@ -237,30 +237,30 @@ func (m *Machine) journaled(s *State, l, safe, to uint8) uint8 {
 
 // frontier is what may be published of S, or W, and the frames up to a sequence:
 // no further than the first segment whose name is not durable.
-func (m *Machine) frontier(s *State, l, safe, to uint8) uint8 {
+func (m *machine) frontier(s *State, l, safe, to uint8) uint8 {
 	named := s.logs[l].named()
-	if m.Broken.breaks(JournaledUncapped) {
+	if m.Broken.breaks(journaledUncapped) {
 		return m.journaled(s, l, min(safe, named), to)
 	}
 	end := m.journaled(s, l, safe, to)
-	if m.Broken.breaks(UnnamedReleased) {
+	if m.Broken.breaks(unnamedReleased) {
 		return end
 	}
 	return min(end, named)
 }
 
 // durable is D.
-func (m *Machine) durable(s *State, l uint8) uint8 {
+func (m *machine) durable(s *State, l uint8) uint8 {
 	return m.frontier(s, l, s.logs[l].safe, s.flushed)
 }
 
 // writtenFrontier is max(W, J').
-func (m *Machine) writtenFrontier(s *State, l uint8) uint8 {
+func (m *machine) writtenFrontier(s *State, l uint8) uint8 {
 	return m.frontier(s, l, max(m.completed(&s.logs[l]), s.logs[l].safe), m.completedFrames(s))
 }
 
 // completedFrames is the last of the unbroken run of frames whose write completed.
-func (m *Machine) completedFrames(s *State) uint8 {
+func (m *machine) completedFrames(s *State) uint8 {
 	to := s.flushed
 	for to+1 < s.head && !s.slots[m.slot(to+1)].flying {
 		to++

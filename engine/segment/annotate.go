@@ -66,7 +66,7 @@ func Annotate(file []byte) (kind Kind, fields []layout.Field, err error) {
 		_, err = decodeHalf(&c)
 	case KindSnapshot:
 		_, err = decodeSnapshot(&c)
-	case KindRing:
+	case kindRing:
 		_, err = decodeRing(&c)
 	case KindPlacement:
 		_, err = decodePlacement(&c)
@@ -80,7 +80,7 @@ func Annotate(file []byte) (kind Kind, fields []layout.Field, err error) {
 // versionsMax are the versions that this program reads; a kind that is not here is none of ours.
 var versionsMax = map[Kind]uint16{
 	KindManifest: manifestVersion, KindCheckpoint: checkpointVersionEpochs, KindIndex: indexVersion, KindTimeIndex: indexVersion,
-	KindSnapshot: snapshotVersion, KindRing: ringVersion, KindPlacement: placementVersion,
+	KindSnapshot: snapshotVersion, kindRing: ringVersion, KindPlacement: placementVersion,
 }
 
 // KindOf returns the kind of a stored file by its magic; ok is false when it is none.

@@ -24,7 +24,7 @@ func storedExamples() map[Kind][]byte {
 		KindIndex:      index,
 		KindTimeIndex:  timeIndex,
 		KindSnapshot:   (&Snapshot{Offset: 9, State: []byte("RLps")}).Encode(),
-		KindRing:       (&Ring{Store: id, Bytes: 1 << 20}).Encode(),
+		kindRing:       (&Ring{Store: id, Bytes: 1 << 20}).Encode(),
 		KindPlacement:  (&Placement{Shards: 2, Logs: []Placed{{LogID: id, Shard: 1}}}).Encode(),
 	}
 }

@@ -109,14 +109,14 @@ const (
 	damageBytes       = 8 + 4 + 4*8
 )
 
-// LabelBytesMax bounds the label in a manifest; longer ones are cut.
-const LabelBytesMax = 300
+// labelBytesMax bounds the label in a manifest; longer ones are cut.
+const labelBytesMax = 300
 
 // Encode returns the file.
 func (m *Manifest) Encode() []byte {
 	label := m.Label
-	if len(label) > LabelBytesMax {
-		label = label[:LabelBytesMax]
+	if len(label) > labelBytesMax {
+		label = label[:labelBytesMax]
 	}
 	body := make([]byte, 0, 64+len(label)+len(m.Segments)*summaryBytes+len(m.Epochs)*epochBytes+len(m.Damages)*damageBytes)
 	body = append(body, m.LogID[:]...)

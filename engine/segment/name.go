@@ -18,7 +18,7 @@ const (
 	StartSuffix     = ".start" // marks a start offset that a rebuild has assumed
 	NewSuffix       = ".new"   // of a file being written; never read
 	PreparedPrefix  = "coming-"
-	PreparedSuffix  = ".prepared"
+	preparedSuffix  = ".prepared"
 )
 
 // offsetDigits makes names sort like offsets, as in Kafka.
@@ -70,7 +70,7 @@ func ParseName(name string) (offset int64, suffix string, ok bool) {
 
 // PreparedName is the name of the number-th file of prepared space.
 func PreparedName(number int) string {
-	return PreparedPrefix + strconv.Itoa(number) + PreparedSuffix
+	return PreparedPrefix + strconv.Itoa(number) + preparedSuffix
 }
 
 // IsPrepared says whether name is one that PreparedName makes.
@@ -79,7 +79,7 @@ func IsPrepared(name string) bool {
 	if !ok {
 		return false
 	}
-	digits, ok = strings.CutSuffix(digits, PreparedSuffix)
+	digits, ok = strings.CutSuffix(digits, preparedSuffix)
 	if !ok {
 		return false
 	}

@@ -18,12 +18,12 @@ type Ring struct {
 // Encode returns the block.
 func (r *Ring) Encode() []byte {
 	body := append([]byte(nil), r.Store[:]...)
-	return AppendStored(nil, KindRing, ringVersion, appendInt64(body, r.Bytes))
+	return AppendStored(nil, kindRing, ringVersion, appendInt64(body, r.Bytes))
 }
 
 // DecodeRing reads what Encode wrote. The error is ErrNewerFormat or a *CorruptError.
 func DecodeRing(block []byte) (*Ring, error) {
-	c, err := openStored(block, KindRing, ringVersion)
+	c, err := openStored(block, kindRing, ringVersion)
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ var (
 	KindIndex      = Kind{'R', 'L', 'i', 'x'}
 	KindTimeIndex  = Kind{'R', 'L', 't', 'x'}
 	KindSnapshot   = Kind{'R', 'L', 's', 's'}
-	KindRing       = Kind{'R', 'L', 'j', 'r'}
+	kindRing       = Kind{'R', 'L', 'j', 'r'}
 	KindPlacement  = Kind{'R', 'L', 'p', 'l'}
 )
 
@@ -62,7 +62,7 @@ func (k Kind) String() string {
 		return "time index"
 	case KindSnapshot:
 		return "snapshot"
-	case KindRing:
+	case kindRing:
 		return "journal head"
 	case KindPlacement:
 		return "placement table"

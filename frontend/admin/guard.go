@@ -10,8 +10,8 @@ import (
 	"ringlog/internal/base/httpguard"
 )
 
-// ConsolePath is where GET / leads a browser, if a Route serves it.
-const ConsolePath = "/ui/"
+// consolePath is where GET / leads a browser, if a Route serves it.
+const consolePath = "/ui/"
 
 // Route is a handler that authenticates and authorizes its requests itself. The strict rules always apply to it.
 type Route struct {
@@ -53,7 +53,7 @@ func newGuard(options *Options, builtIn http.Handler) *guard {
 	}
 	for _, route := range options.Routes {
 		g.routes.Handle(route.Pattern, route.Handler)
-		g.hasConsole = g.hasConsole || strings.HasPrefix(route.path(), ConsolePath)
+		g.hasConsole = g.hasConsole || strings.HasPrefix(route.path(), consolePath)
 	}
 	for _, resource := range options.Resources {
 		if resource.Costly {
@@ -91,7 +91,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case pattern != "":
 		next, bodyBytes = g.routes, routeBodyBytesMax
 	case browser && g.hasConsole && r.URL.Path == "/" && httpguard.Navigation(r):
-		next = http.RedirectHandler(ConsolePath, http.StatusFound)
+		next = http.RedirectHandler(consolePath, http.StatusFound)
 	case strict:
 		next = g.strict
 	}

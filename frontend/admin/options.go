@@ -15,8 +15,8 @@ import (
 	"ringlog/internal/base/httpguard"
 )
 
-// DefaultAddress is where the server listens when nothing else is said.
-const DefaultAddress = "127.0.0.1:9644"
+// defaultAddress is where the server listens when nothing else is said.
+const defaultAddress = "127.0.0.1:9644"
 
 var (
 	// ErrNotLoopback is returned by Listen when the address can be reached from
@@ -41,7 +41,7 @@ type Health struct {
 
 // Options configure a Server. Zero means the default that the field names.
 type Options struct {
-	// Address is host:port. Default DefaultAddress.
+	// Address is host:port. Default defaultAddress.
 	Address string
 	// AllowRemote lets Address be other than loopback.
 	AllowRemote bool
@@ -100,9 +100,9 @@ const (
 	routeBodyBytesMax = 4 << 20
 )
 
-// EnsureDefaults fills in what is zero.
-func (o *Options) EnsureDefaults() {
-	setDefault(&o.Address, DefaultAddress)
+// ensureDefaults fills in what is zero.
+func (o *Options) ensureDefaults() {
+	setDefault(&o.Address, defaultAddress)
 	setDefault(&o.RequestTimeout, 10*time.Second)
 	setDefault(&o.ProfileTimeout, 2*time.Minute)
 	setDefault(&o.IdleTimeout, time.Minute)

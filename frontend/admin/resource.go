@@ -110,7 +110,7 @@ func indexHandler(options *Options) http.Handler {
 		index.Paths = append(index.Paths, "/v1/"+options.Resources[i].Name)
 	}
 	for _, route := range options.Routes {
-		if path := route.path(); (path == ConsolePath || strings.HasPrefix(path, "/v1/")) && !slices.Contains(index.Paths, path) {
+		if path := route.path(); (path == consolePath || strings.HasPrefix(path, "/v1/")) && !slices.Contains(index.Paths, path) {
 			index.Paths = append(index.Paths, path)
 		}
 	}

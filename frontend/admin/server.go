@@ -23,7 +23,7 @@ type Server struct {
 // that other machines can reach is refused with ErrNotLoopback unless allowed;
 // what counts is the address that was really bound, not its name.
 func Listen(ctx context.Context, options Options) (*Server, error) {
-	options.EnsureDefaults()
+	options.ensureDefaults()
 	if err := options.Validate(); err != nil {
 		return nil, err
 	}

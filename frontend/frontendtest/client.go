@@ -26,15 +26,15 @@ type Client struct {
 // Dial connects and introduces itself with a token, which must be unique.
 func Dial(t testing.TB, address net.Addr, token uint64) *Client {
 	t.Helper()
-	c := DialSilently(t, address)
+	c := dialSilently(t, address)
 	c.token = token
 	c.Send(AppendRequest(nil, Hello, token, binary.BigEndian.AppendUint64(nil, token)))
-	c.Expect(token, binary.BigEndian.AppendUint64(nil, token))
+	c.expect(token, binary.BigEndian.AppendUint64(nil, token))
 	return c
 }
 
-// DialSilently connects and says nothing.
-func DialSilently(t testing.TB, address net.Addr) *Client {
+// dialSilently connects and says nothing.
+func dialSilently(t testing.TB, address net.Addr) *Client {
 	t.Helper()
 	socket, err := net.Dial("tcp", address.String())
 	if err != nil {
@@ -56,8 +56,8 @@ func (c *Client) Send(b []byte) {
 	}
 }
 
-// Expect reads one reply and checks that it is the answer to request id with this payload.
-func (c *Client) Expect(id uint64, payload []byte) {
+// expect reads one reply and checks that it is the answer to request id with this payload.
+func (c *Client) expect(id uint64, payload []byte) {
 	c.t.Helper()
 	if err := c.Receive(id, payload); err != nil {
 		c.t.Fatal(err)
@@ -92,8 +92,8 @@ func (c *Client) Receive(id uint64, payload []byte) error {
 	return nil
 }
 
-// ExpectEnd checks that the server hangs up without another byte.
-func (c *Client) ExpectEnd() {
+// expectEnd checks that the server hangs up without another byte.
+func (c *Client) expectEnd() {
 	c.t.Helper()
 	var one [1]byte
 	n, err := c.Socket.Read(one[:])

@@ -71,7 +71,7 @@ func Line(size int) []byte {
 // DialLines connects to a server of Lines. The connection ends with the test.
 func DialLines(t testing.TB, address net.Addr) *net.TCPConn {
 	t.Helper()
-	return DialSilently(t, address).Socket
+	return dialSilently(t, address).Socket
 }
 
 // SendLines writes bytes, which may be any piece of frames.

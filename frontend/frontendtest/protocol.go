@@ -93,8 +93,8 @@ func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	return &session{protocol: p, conn: conn}
 }
 
-// ReleaseHeld completes the oldest count requests that are held, from this goroutine.
-func (p *Protocol) ReleaseHeld(count int) {
+// releaseHeld completes the oldest count requests that are held, from this goroutine.
+func (p *Protocol) releaseHeld(count int) {
 	p.mu.Lock()
 	held := p.mu.held[:min(count, len(p.mu.held))]
 	p.mu.held = p.mu.held[len(held):]
@@ -111,8 +111,8 @@ func (p *Protocol) Held() int {
 	return len(p.mu.held)
 }
 
-// Reasons returns the reasons with which sessions were closed so far.
-func (p *Protocol) Reasons() []error {
+// reasons returns the reasons with which sessions were closed so far.
+func (p *Protocol) reasons() []error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]error(nil), p.mu.reasons...)

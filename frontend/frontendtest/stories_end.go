@@ -27,15 +27,15 @@ func malformedFrame(t *testing.T, start Start) {
 	requests = AppendRequest(requests, Echo, 42, []byte("too late"))
 	c.Send(requests)
 	for id := range uint64(40) {
-		c.Expect(id, pattern(500, id))
+		c.expect(id, pattern(500, id))
 	}
 	await(t, "the request is held", func() bool { return s.protocol.Held() == 1 })
-	s.protocol.ReleaseHeld(1)
-	c.Expect(40, []byte("last"))
-	c.ExpectEnd()
+	s.protocol.releaseHeld(1)
+	c.expect(40, []byte("last"))
+	c.expectEnd()
 	c.Close()
-	await(t, "the session is closed", func() bool { return len(s.protocol.Reasons()) == 1 })
-	if reason := s.protocol.Reasons()[0]; !errors.Is(reason, frontend.ErrMalformed) {
+	await(t, "the session is closed", func() bool { return len(s.protocol.reasons()) == 1 })
+	if reason := s.protocol.reasons()[0]; !errors.Is(reason, frontend.ErrMalformed) {
 		t.Errorf("reason is %v, not %v", reason, frontend.ErrMalformed)
 	}
 }
@@ -44,9 +44,9 @@ func sessionHangsUp(t *testing.T, start Start) {
 	s := newScene(t, start, 16<<20, nil)
 	c := s.dial(1)
 	c.Send(AppendRequest(AppendRequest(nil, Hold, 1, nil), Hangup, 2, nil))
-	c.ExpectEnd()
-	await(t, "the session is closed", func() bool { return len(s.protocol.Reasons()) == 1 })
-	if reason := s.protocol.Reasons()[0]; !errors.Is(reason, frontend.ErrMalformed) {
+	c.expectEnd()
+	await(t, "the session is closed", func() bool { return len(s.protocol.reasons()) == 1 })
+	if reason := s.protocol.reasons()[0]; !errors.Is(reason, frontend.ErrMalformed) {
 		t.Errorf("reason is %v, not %v", reason, frontend.ErrMalformed)
 	}
 }
@@ -101,7 +101,7 @@ func lateCompletion(t *testing.T, start Start) {
 		c.Close()
 	}
 	await(t, "the sessions are closed", func() bool { return s.protocol.sessionsClosed.Load() == 10 })
-	s.protocol.ReleaseHeld(20)
+	s.protocol.releaseHeld(20)
 	await(t, "the replies are released", func() bool {
 		return s.protocol.repliesReleased.Load() == s.protocol.turnsTaken.Load()
 	})
@@ -123,20 +123,20 @@ func shutdownDrains(t *testing.T, start Start) {
 	finished := make(chan error, 1)
 	go func() { finished <- s.server.Shutdown(ctx) }()
 
-	idle.ExpectEnd() // the shutdown has begun
+	idle.expectEnd() // the shutdown has begun
 	idle.Close()
-	half.ExpectEnd()
+	half.expectEnd()
 	half.Close()
 	if socket, err := dialRaw(s.server.Addr()); err == nil {
 		t.Error("a connection was accepted during the shutdown")
 		_ = socket.Close()
 	}
 	waiting.Send(AppendRequest(nil, Echo, 99, []byte("too late")))
-	s.protocol.ReleaseHeld(10)
+	s.protocol.releaseHeld(10)
 	for id := range uint64(10) {
-		waiting.Expect(id, pattern(300_000, id))
+		waiting.expect(id, pattern(300_000, id))
 	}
-	waiting.ExpectEnd()
+	waiting.expectEnd()
 	waiting.Close()
 	if err := <-finished; err != nil {
 		t.Errorf("shutdown: %v", err)
@@ -145,10 +145,10 @@ func shutdownDrains(t *testing.T, start Start) {
 
 func shutdownResets(t *testing.T, start Start) {
 	s := newScene(t, start, 16<<20, nil)
-	silent, greeted, half, answered := DialSilently(t, s.server.Addr()), s.dial(1), s.dial(2), s.dial(3)
+	silent, greeted, half, answered := dialSilently(t, s.server.Addr()), s.dial(1), s.dial(2), s.dial(3)
 	half.Send(AppendRequest(nil, Echo, 1, pattern(500, 1))[:100])
 	answered.Send(AppendRequest(nil, Echo, 1, nil))
-	answered.Expect(1, nil)
+	answered.expect(1, nil)
 	finished := make(chan error, 1)
 	go func() { finished <- s.server.Shutdown(context.Background()) }()
 	for name, c := range map[string]*Client{"silent": silent, "greeted": greeted, "half": half} {
@@ -192,5 +192,5 @@ func shutdownExpires(t *testing.T, start Start) {
 	if err := s.server.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("shutdown returned %v, not the error of its context", err)
 	}
-	c.ExpectEnd()
+	c.expectEnd()
 }

@@ -30,13 +30,13 @@ func dialRaw(address net.Addr) (*net.TCPConn, error) {
 func oversizeClaim(t *testing.T, start Start) {
 	s := newScene(t, start, 64<<20, nil)
 	for _, claim := range []uint32{frameBytesMax + 1, 1 << 31, 1<<32 - 1} {
-		c := DialSilently(t, s.server.Addr())
+		c := dialSilently(t, s.server.Addr())
 		c.Send(binary.BigEndian.AppendUint32(nil, claim))
-		c.ExpectEnd()
+		c.expectEnd()
 		c.Close()
 	}
-	await(t, "the sessions are closed", func() bool { return len(s.protocol.Reasons()) == 3 })
-	for _, reason := range s.protocol.Reasons() {
+	await(t, "the sessions are closed", func() bool { return len(s.protocol.reasons()) == 3 })
+	for _, reason := range s.protocol.reasons() {
 		if !errors.Is(reason, frontend.ErrFrameTooLarge) {
 			t.Errorf("reason is %v, not %v", reason, frontend.ErrFrameTooLarge)
 		}
@@ -49,12 +49,12 @@ func claimWithoutBytes(t *testing.T, start Start) {
 	s := newScene(t, start, 256<<20, nil)
 	beginning := AppendRequest(nil, Echo, 1, make([]byte, frameBytesMax-requestHeaderBytes))[:100]
 	for range connections {
-		DialSilently(t, s.server.Addr()).Send(beginning)
+		dialSilently(t, s.server.Addr()).Send(beginning)
 	}
 	await(t, "every claim was seen", func() bool { return s.protocol.framesClaimed.Load() == connections })
 	c := s.dial(7) // the server goes on, and by now has nothing better to do than to allocate
 	c.Send(AppendRequest(nil, Echo, 1, []byte("still here")))
-	c.Expect(1, []byte("still here"))
+	c.expect(1, []byte("still here"))
 	if held := s.pool.InUseBytes(); held > (connections+1)*128<<10 {
 		t.Errorf("%d connections that sent 100 bytes each hold %d bytes, more than 128 KiB each", connections, held)
 	}
@@ -66,7 +66,7 @@ func halfFrame(t *testing.T, start Start) {
 	for _, cut := range []int{1, 3, 4, 20, 2999} {
 		c := s.dial(uint64(cut))
 		c.Send(whole[:cut])
-		c.ExpectEnd()
+		c.expectEnd()
 	}
 	await(t, "the memory is back", func() bool { return s.pool.InUseBytes() == 0 })
 }
@@ -83,13 +83,13 @@ func stalledConnection(t *testing.T, start Start) {
 	await(t, "the first request is held", func() bool { return s.protocol.Held() == 1 })
 	c.Send(second[5:])
 	for range 2 { // connections that do get closed tell how the time passes
-		clock := DialSilently(t, s.server.Addr())
+		clock := dialSilently(t, s.server.Addr())
 		clock.Send(second[:5])
-		clock.ExpectEnd()
+		clock.expectEnd()
 	}
-	s.protocol.ReleaseHeld(1)
-	c.Expect(1, []byte("first"))
-	c.Expect(2, []byte("second"))
+	s.protocol.releaseHeld(1)
+	c.expect(1, []byte("first"))
+	c.expect(2, []byte("second"))
 }
 
 func quietConnections(t *testing.T, start Start) {
@@ -97,7 +97,7 @@ func quietConnections(t *testing.T, start Start) {
 	for token := range uint64(50) {
 		c := s.dial(token + 1)
 		c.Send(AppendRequest(nil, Echo, 1, pattern(int(token)*1000, token)))
-		c.Expect(1, pattern(int(token)*1000, token))
+		c.expect(1, pattern(int(token)*1000, token))
 	}
 	await(t, "no memory is held for 50 open connections", func() bool { return s.pool.InUseBytes() == 0 })
 }
@@ -108,11 +108,11 @@ func idleConnection(t *testing.T, start Start) {
 	waiting.Send(AppendRequest(nil, Hold, 1, []byte("long poll")))
 	await(t, "the request is held", func() bool { return s.protocol.Held() == 1 })
 	idle := s.dial(2)
-	never := DialSilently(t, s.server.Addr())
-	idle.ExpectEnd()
-	never.ExpectEnd()
-	s.protocol.ReleaseHeld(1)
-	waiting.Expect(1, []byte("long poll"))
+	never := dialSilently(t, s.server.Addr())
+	idle.expectEnd()
+	never.expectEnd()
+	s.protocol.releaseHeld(1)
+	waiting.expect(1, []byte("long poll"))
 }
 
 // Output to a slow reader is capped in time, then it is closed.
@@ -134,10 +134,10 @@ func slowReader(t *testing.T, start Start) {
 	for id, pace := uint64(0), time.Tick(20*time.Millisecond); !closed(); id++ {
 		<-pace
 		quick.Send(AppendRequest(nil, Echo, id, []byte("beside")))
-		quick.Expect(id, []byte("beside"))
+		quick.expect(id, []byte("beside"))
 	}
 	quick.Send(AppendRequest(nil, Echo, 1, []byte("after")))
-	quick.Expect(1, []byte("after"))
+	quick.expect(1, []byte("after"))
 }
 
 // Its requests may wait for days (a long poll), and nobody reads what is behind them: whoever hangs up then must not keep
@@ -187,7 +187,7 @@ func spentPool(t *testing.T, start Start) {
 		if held > poolBytes/(256<<10) {
 			t.Errorf("%d requests of 256 KiB are held in a pool of %d bytes", held, poolBytes)
 		}
-		s.protocol.ReleaseHeld(1)
+		s.protocol.releaseHeld(1)
 		released++
 	}
 	clients.Wait()
@@ -207,7 +207,7 @@ func unfinishedLargeFrames(t *testing.T, start Start) {
 	beginning := AppendRequest(nil, Echo, 1, make([]byte, 6<<20))[:100<<10]
 	stuck := make([]*Client, senders)
 	for i := range stuck {
-		stuck[i] = DialSilently(t, s.server.Addr())
+		stuck[i] = dialSilently(t, s.server.Addr())
 		stuck[i].Send(beginning)
 	}
 	await(t, "every claim was seen", func() bool { return s.protocol.framesClaimed.Load() == senders })
@@ -215,7 +215,7 @@ func unfinishedLargeFrames(t *testing.T, start Start) {
 		small := s.dial(token + 1)
 		for id, size := range []int{10, 5000, 32<<10 - requestHeaderBytes} {
 			small.Send(AppendRequest(nil, Echo, uint64(id), pattern(size, token)))
-			small.Expect(uint64(id), pattern(size, token))
+			small.expect(uint64(id), pattern(size, token))
 		}
 	}
 	if held := s.pool.InUseBytes(); held < poolBytes/4 {
@@ -233,7 +233,7 @@ func unfinishedLargeFrames(t *testing.T, start Start) {
 	for _, c := range stuck {
 		c.Close()
 	}
-	large.Expect(1, payload)
+	large.expect(1, payload)
 }
 
 // If all that come together held much memory and waited for more, none would ever be finished: here no timeout is short enough
@@ -286,8 +286,8 @@ func requestBudget(t *testing.T, start Start) {
 		await(t, "as many requests are held as may be", func() bool {
 			return s.protocol.Held() == min(limit, int(100-id))
 		})
-		s.protocol.ReleaseHeld(1)
-		c.Expect(id, []byte("held"))
+		s.protocol.releaseHeld(1)
+		c.expect(id, []byte("held"))
 	}
 	if most := s.protocol.pendingMax.Load(); most >= limit {
 		t.Errorf("a request was received while %d were pending, the limit is %d", most, limit)
@@ -312,9 +312,9 @@ func byteBudget(t *testing.T, start Start) {
 		if held := s.protocol.Held(); held*len(payload) > limit {
 			t.Errorf("%d bytes are in flight, the limit is %d", held*len(payload), limit)
 		}
-		s.protocol.ReleaseHeld(1)
-		c.Expect(id, payload)
+		s.protocol.releaseHeld(1)
+		c.expect(id, payload)
 	}
-	c.Expect(30, large)
-	c.Expect(31, payload)
+	c.expect(30, large)
+	c.expect(31, payload)
 }

@@ -99,11 +99,11 @@ func lateBinding(t *testing.T, start Start) {
 		requests = AppendRequest(requests, Echo, id+5, []byte("behind"))
 		c.Send(requests)
 		await(t, "the request is held", func() bool { return s.protocol.Held() == 1 })
-		s.protocol.ReleaseHeld(1)
-		c.Expect(id+2, []byte("held"))
-		c.Expect(id+3, []byte("bound late"))
-		c.Expect(id+4, []byte("bound late, at once"))
-		c.Expect(id+5, []byte("behind"))
+		s.protocol.releaseHeld(1)
+		c.expect(id+2, []byte("held"))
+		c.expect(id+3, []byte("bound late"))
+		c.expect(id+4, []byte("bound late, at once"))
+		c.expect(id+5, []byte("behind"))
 	}
 }
 
@@ -168,7 +168,7 @@ func byteByByte(t *testing.T, start Start) {
 		for _, b := range AppendRequest(nil, Echo, id, payload) {
 			c.Send([]byte{b})
 		}
-		c.Expect(id, payload)
+		c.expect(id, payload)
 	}
 }
 
@@ -189,7 +189,7 @@ func largeFrames(t *testing.T, start Start) {
 	}
 	for id := range uint64(3) {
 		c.Send(AppendRequest(nil, Large, id, binary.BigEndian.AppendUint32(nil, 5<<20)))
-		c.Expect(id, pattern(5<<20, id))
+		c.expect(id, pattern(5<<20, id))
 	}
 }
 

@@ -63,7 +63,7 @@ func newScene(t *testing.T, start Start, poolBytes int64, adjust func(*Config)) 
 		if err := s.server.Close(); err != nil {
 			t.Errorf("close: %v", err)
 		}
-		s.protocol.ReleaseHeld(1 << 30)
+		s.protocol.releaseHeld(1 << 30)
 		s.protocol.Verify(t, s.pool)
 		if err := s.pool.Close(); err != nil {
 			t.Errorf("pool: %v", err)

@@ -28,7 +28,7 @@ const (
 	Echo
 	// Later is the same, answered from another goroutine in random order.
 	Later
-	// Hold is the same, answered when the test calls Protocol.ReleaseHeld.
+	// Hold is the same, answered when the test calls Protocol.releaseHeld.
 	Hold
 	// AtTurn binds late: nothing happens before onTurn, which has the payload
 	// echoed from another goroutine.

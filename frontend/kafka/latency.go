@@ -13,20 +13,20 @@ import (
 const (
 	latencyShift   = 16 // the first class ends at 1 << 16 ns, 66 µs
 	latencyOctaves = 17 // and the last but one at 8.6 s
-	// LatencyClasses is how many classes there are; the last has no end.
-	LatencyClasses = 1 + 2*latencyOctaves + 1
+	// latencyClasses is how many classes there are; the last has no end.
+	latencyClasses = 1 + 2*latencyOctaves + 1
 )
 
 // Latencies says how long requests of an API took.
 type Latencies struct {
 	// Classes counts requests by how long they took; see LatencyLimit.
-	Classes [LatencyClasses]int64
+	Classes [latencyClasses]int64
 	// Sum is the time of all of them together.
 	Sum time.Duration
 }
 
 // LatencyLimit returns where a class ends: requests that took less are in this class or an
-// earlier one. REQUIRES: 0 ≤ class < LatencyClasses-1.
+// earlier one. REQUIRES: 0 ≤ class < latencyClasses-1.
 func LatencyLimit(class int) time.Duration {
 	octave := time.Duration(1) << (latencyShift + class/2)
 	if class%2 == 1 {
@@ -42,14 +42,14 @@ func latencyClass(took time.Duration) int {
 	}
 	octave := bits.Len64(uint64(took)) - 1 - latencyShift
 	if octave >= latencyOctaves {
-		return LatencyClasses - 1
+		return latencyClasses - 1
 	}
 	return 1 + 2*octave + int(uint64(took)>>(latencyShift+octave-1)&1)
 }
 
 // latencies is Latencies while they are being counted.
 type latencies struct {
-	classes [LatencyClasses]atomic.Int64
+	classes [latencyClasses]atomic.Int64
 	sum     atomic.Int64
 }
 

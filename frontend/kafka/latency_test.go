@@ -12,7 +12,7 @@ import (
 
 // Each class begins where the one before ends, and none is wider than half of where it begins.
 func TestLatencyClasses(t *testing.T) {
-	for class := range LatencyClasses - 1 {
+	for class := range latencyClasses - 1 {
 		limit := LatencyLimit(class)
 		if below, at := latencyClass(limit-1), latencyClass(limit); below != class || at != class+1 {
 			t.Errorf("class %d ends at %v, but %v is in class %d and %v in %d", class, limit, limit-1, below, limit, at)
@@ -21,7 +21,7 @@ func TestLatencyClasses(t *testing.T) {
 			t.Errorf("class %d is from %v to %v", class, LatencyLimit(class-1), limit)
 		}
 	}
-	if got := latencyClass(time.Hour); got != LatencyClasses-1 {
+	if got := latencyClass(time.Hour); got != latencyClasses-1 {
 		t.Errorf("an hour is in class %d", got)
 	}
 }

@@ -46,8 +46,8 @@ import (
 // produceVersionMin is the first version that is more than refused.
 const produceVersionMin = 3
 
-// ErrUnacknowledged closes the connection of a produce with acks=0 that failed.
-var ErrUnacknowledged = errors.New("kafka: a produce with acks=0 failed")
+// errUnacknowledged closes the connection of a produce with acks=0 that failed.
+var errUnacknowledged = errors.New("kafka: a produce with acks=0 failed")
 
 // produceCall is one Produce request between its frame and its answer. Owner: the
 // connection's owner until Start, then the shard's callbacks, then possibly its reply.
@@ -231,7 +231,7 @@ func (c *produceCall) answer(p *broker.Produce) {
 		if failed != nil {
 			m := &c.session.protocol.metrics
 			m.UnacknowledgedFailures.Add(1)
-			c.session.conn.Close(fmt.Errorf("%w: %w", ErrUnacknowledged, failed))
+			c.session.conn.Close(fmt.Errorf("%w: %w", errUnacknowledged, failed))
 		}
 		c.release()
 		return

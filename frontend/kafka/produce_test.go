@@ -172,7 +172,7 @@ func TestAcksNoneThatFailsClosesTheConnection(t *testing.T) {
 	s.send(silent)
 	select {
 	case reason := <-s.closed:
-		if !errors.Is(reason, ErrUnacknowledged) {
+		if !errors.Is(reason, errUnacknowledged) {
 			t.Errorf("closed by %v", reason)
 		}
 	case <-time.After(patience):

@@ -273,7 +273,7 @@ func TestPartitionsAreSets(t *testing.T) {
 // The size that the design is made for: 12,000 members of one topic with 16,384 partitions, and one more joins.
 func BenchmarkOneJoins(b *testing.B) {
 	const members, partitions = 12_000, 16_384
-	for _, assignor := range Assignors() {
+	for _, assignor := range assignors() {
 		for _, mixedSubscriptions := range []bool{false, true} {
 			b.Run(fmt.Sprintf("assignor=%s/mixed=%v", assignor.Name(), mixedSubscriptions), func(b *testing.B) {
 				subscriptions := make([][]int, members+1)

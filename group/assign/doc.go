@@ -48,12 +48,12 @@ type Assignor interface {
 	Assign(group *Group) []Partitions
 }
 
-// Assignors are all there are, in Kafka's order of preference.
-func Assignors() []Assignor { return []Assignor{Uniform, Range} }
+// assignors are all there are, in Kafka's order of preference.
+func assignors() []Assignor { return []Assignor{Uniform, Range} }
 
 // ByName returns the assignor of that name.
 func ByName(name string) (Assignor, bool) {
-	for _, assignor := range Assignors() {
+	for _, assignor := range assignors() {
 		if assignor.Name() == name {
 			return assignor, true
 		}

@@ -77,8 +77,8 @@ func (h *Holding) Bytes() int64 { return h.bytes }
 // Conn is the connection that an unread response is waiting on.
 type Conn interface{ Close(reason error) }
 
-// BusyConn is a Conn that is not evicted while its client waits for the broker. Busy must not block.
-type BusyConn interface {
+// busyConn is a Conn that is not evicted while its client waits for the broker. Busy must not block.
+type busyConn interface {
 	Conn
 	Busy() bool
 }
@@ -286,7 +286,7 @@ func (m *Memory) evict(now time.Time) {
 	m.mu.Lock()
 	h := m.mu.oldest
 	for ; h != nil; h = h.next {
-		if conn, ok := h.conn.(BusyConn); ok && conn.Busy() {
+		if conn, ok := h.conn.(busyConn); ok && conn.Busy() {
 			h.begun, h.read = true, now
 		}
 		if !h.begun || now.Sub(h.read) >= readPauseMax {

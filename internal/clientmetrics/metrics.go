@@ -77,8 +77,8 @@ func (v *values) reported() Reported {
 	}
 }
 
-// Delay is the time from send to acknowledgement, in seconds.
-func (r *Reported) Delay() float64 {
+// delay is the time from send to acknowledgement, in seconds.
+func (r *Reported) delay() float64 {
 	if r == nil {
 		return 0
 	}

@@ -130,7 +130,7 @@ func TestTryPushLeavesIrregularPushesToPush(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if !c.TryPush(regular) || report(0, "", r).Clients[0].Reported.Delay() != 1 {
+	if !c.TryPush(regular) || report(0, "", r).Clients[0].Reported.delay() != 1 {
 		t.Error("the regular push was not stored")
 	}
 	if c.TryPush(regular) {
@@ -176,7 +176,7 @@ func TestCopiedInstanceIDDoesNotAffectItsOwner(t *testing.T) {
 	copied.Terminating = true
 	expect(t, "the copy", open(r, "other", "app").Push(copied), nil)
 	expect(t, "the owner", owner.Push(pushOf(1, 0, gauge(queueTime, 1))), nil)
-	if got := report(0, "", r).Clients; len(got) != 2 || got[1].Principal != "owner" || got[1].Reported.Delay() != 0.001 {
+	if got := report(0, "", r).Clients; len(got) != 2 || got[1].Principal != "owner" || got[1].Reported.delay() != 0.001 {
 		t.Errorf("the clients are %+v", got)
 	}
 	if owner.Close(); len(report(0, "owner", r).Clients) > 0 {

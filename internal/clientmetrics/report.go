@@ -79,7 +79,7 @@ func Merge(listings map[int32]Listing, complete bool) Report {
 		report.Clients = append(report.Clients, c)
 	}
 	slices.SortFunc(report.Clients, func(a, b Client) int {
-		if order := cmp.Or(b.Verdict.rank()-a.Verdict.rank(), cmp.Compare(b.Reported.Delay(), a.Reported.Delay()), cmp.Compare(a.ClientID, b.ClientID)); order != 0 {
+		if order := cmp.Or(b.Verdict.rank()-a.Verdict.rank(), cmp.Compare(b.Reported.delay(), a.Reported.delay()), cmp.Compare(a.ClientID, b.ClientID)); order != 0 {
 			return order
 		}
 		return cmp.Compare(a.text(), b.text())
@@ -96,7 +96,7 @@ func slowestInstance(pushes []Reported) (slowest *Reported, instances int) {
 		return cmp.Or(cmp.Compare(a.Instance, b.Instance), cmp.Compare(a.AgeSeconds, b.AgeSeconds))
 	})
 	pushes = slices.CompactFunc(pushes, func(a, b Reported) bool { return a.Instance == b.Instance })
-	return new(slices.MaxFunc(pushes, func(a, b Reported) int { return cmp.Compare(a.Delay(), b.Delay()) })), len(pushes)
+	return new(slices.MaxFunc(pushes, func(a, b Reported) int { return cmp.Compare(a.delay(), b.delay()) })), len(pushes)
 }
 
 // Figures are the columns of a client's row.
@@ -111,7 +111,7 @@ type Figures struct {
 func (c Client) Figures() Figures {
 	r, m := cmp.Or(c.Reported, &Reported{}), c.Measured
 	switch {
-	case m.ProduceRate > 0 || r.Delay() > 0:
+	case m.ProduceRate > 0 || r.delay() > 0:
 		return Figures{"producer", cmp.Or(r.BatchBytes, m.BatchBytes), r.QueueSeconds, r.RetryRate, r.ProduceSeconds, m.ProduceSeconds}
 	case m.FetchSeconds != nil || r.FetchSeconds != nil:
 		return Figures{Role: "consumer", RequestSeconds: r.FetchSeconds, BrokerSeconds: m.FetchSeconds}

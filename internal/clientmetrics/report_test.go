@@ -57,8 +57,8 @@ func TestReportShowsLatestPushOfSlowestInstance(t *testing.T) {
 	expect(t, "push", open(first, "a", "a").Push(pushOf(1, 0, gauge(queueTime, 9000))), nil)
 	expect(t, "push", open(second, "a", "a").Push(pushOf(1, time.Second, gauge(queueTime, 1000))), nil)
 	expect(t, "push", open(second, "a", "a").Push(pushOf(2, time.Second, gauge(queueTime, 2000))), nil)
-	if c := report(time.Second, "", first, second).Clients[0]; c.Instances != 2 || c.Reported.Delay() != 2 {
-		t.Errorf("%d instances, delay %v", c.Instances, c.Reported.Delay())
+	if c := report(time.Second, "", first, second).Clients[0]; c.Instances != 2 || c.Reported.delay() != 2 {
+		t.Errorf("%d instances, delay %v", c.Instances, c.Reported.delay())
 	}
 	if report(time.Hour, "", first, second).Clients[0].Reported != nil {
 		t.Error("an outdated push is shown")

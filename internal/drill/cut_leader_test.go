@@ -128,7 +128,7 @@ func TestStoppingACutLeaderElectsItsRestartedFollowers(t *testing.T) {
 		if err := errors.Join(followers[0].Stop(), followers[1].Stop()); err != nil {
 			return err
 		}
-		return r.Apply(Firewall, cut, func() error {
+		return r.Apply(firewall, cut, func() error {
 			if err := errors.Join(followers[0].Start(ctx), followers[1].Start(ctx)); err != nil {
 				return err
 			}

@@ -17,7 +17,7 @@ type Fault struct {
 // The faults that need no privileges.
 var (
 	Kill      = Fault{"kill -9", signal((*devcluster.Node).Kill), restart}
-	Pause     = Fault{"SIGSTOP", signal((*devcluster.Node).Pause), signal((*devcluster.Node).Resume)}
+	pause     = Fault{"SIGSTOP", signal((*devcluster.Node).Pause), signal((*devcluster.Node).Resume)}
 	Terminate = Fault{"SIGTERM", func(_ *Run, n *devcluster.Node) error { return n.Stop() }, restart}
 	// Isolate cuts a node off from its peers while clients still reach it. It needs Options.Proxy.
 	Isolate = Fault{"network partition",
@@ -26,8 +26,8 @@ var (
 			return nil
 		},
 		func(r *Run, _ *devcluster.Node) error { r.network.Cut(nil); return nil }}
-	// Firewall cuts a broker off from the other brokers only. It needs Options.Proxy and a dedicated controller.
-	Firewall = Fault{"cut off from the other brokers",
+	// firewall cuts a broker off from the other brokers only. It needs Options.Proxy and a dedicated controller.
+	firewall = Fault{"cut off from the other brokers",
 		func(r *Run, n *devcluster.Node) error {
 			r.network.Cut(func(from, to int32) bool {
 				return (from == n.ID || to == n.ID) && max(from, to) < devcluster.FirstControllerID
@@ -70,9 +70,9 @@ type Scenario struct {
 var Scenarios = map[string]Scenario{
 	"kill-leader":        {Fault: Kill, Role: Leader},
 	"kill-controller":    {Fault: Kill, Role: Controller},
-	"pause":              {Fault: Pause, Role: Leader},
+	"pause":              {Fault: pause, Role: Leader},
 	"partition":          {Fault: Isolate, Role: Leader},
-	"firewall-leader":    {Fault: Firewall, Role: Leader, Controllers: 1},
+	"firewall-leader":    {Fault: firewall, Role: Leader, Controllers: 1},
 	"rolling-restart":    {Fault: Terminate},
 	"corrupt-replicas":   {Script: corruptReplicas},
 	"lose-majority":      {Script: loseMajority},
@@ -81,7 +81,7 @@ var Scenarios = map[string]Scenario{
 
 // Execute runs the drill. Each fault lasts until the other nodes have taken over.
 func (s Scenario) Execute(ctx context.Context, options Options) (Report, error) {
-	options.Proxy = s.Fault.Name == Isolate.Name || s.Fault.Name == Firewall.Name
+	options.Proxy = s.Fault.Name == Isolate.Name || s.Fault.Name == firewall.Name
 	options.Cluster.Controllers = s.Controllers
 	return Execute(ctx, options, func(ctx context.Context, r *Run) error {
 		if err := devcluster.Sleep(ctx, time.Second); err != nil { // have something to lose

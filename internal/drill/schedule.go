@@ -68,8 +68,8 @@ func Overlap(limit time.Duration, faults ...Fault) Step {
 	}
 }
 
-// KillAll kills and restarts every node at once.
-func KillAll(ctx context.Context, r *Run, _ *rand.Rand) error {
+// killAll kills and restarts every node at once.
+func killAll(ctx context.Context, r *Run, _ *rand.Rand) error {
 	r.Log("all nodes: kill -9")
 	r.Kill()
 	return r.Start(ctx)
@@ -79,9 +79,9 @@ func KillAll(ctx context.Context, r *Run, _ *rand.Rand) error {
 func ProcessSteps(session time.Duration) []Step {
 	return []Step{
 		Failover(Kill, Leader), Failover(Kill, Follower), Failover(Kill, Controller),
-		Failover(Pause, Leader), Failover(Pause, Follower), Failover(Pause, Controller),
+		Failover(pause, Leader), Failover(pause, Follower), Failover(pause, Controller),
 		Failover(Terminate, Leader), Failover(Terminate, Controller),
-		Overlap(session/8, Kill), Overlap(session*3/2, Pause), Overlap(session/2, Kill, Kill),
-		Overlap(session, Pause, Kill), Overlap(session, Kill, Pause), KillAll,
+		Overlap(session/8, Kill), Overlap(session*3/2, pause), Overlap(session/2, Kill, Kill),
+		Overlap(session, pause, Kill), Overlap(session, Kill, pause), killAll,
 	}
 }

@@ -24,7 +24,7 @@ type Request struct {
 	Accepted bool
 	// Final says that the whole log is deleted next, so that the entry can share its files and needs no room.
 	Final bool
-	// CanWait says that the log can keep the records. They then get ErrNoRoom instead of causing an eviction.
+	// CanWait says that the log can keep the records. They then get errNoRoom instead of causing an eviction.
 	CanWait bool
 }
 
@@ -72,7 +72,7 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
 	whole := request.Final && from == source.start
 	presumed := request.Reason == ReasonRetention || request.Reason == ReasonUncommitted || request.Reason == ReasonSuperseded
-	if request.Accepted && !whole && !presumed && !request.CanWait && errors.Is(err, ErrNoRoom) {
+	if request.Accepted && !whole && !presumed && !request.CanWait && errors.Is(err, errNoRoom) {
 		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
 			h.Cause = CauseSize
 		}
@@ -88,7 +88,7 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 			}
 			return publish(w, summary)
 		})
-	} else if request.Final && errors.Is(err, ErrNoRoom) {
+	} else if request.Final && errors.Is(err, errNoRoom) {
 		// The log would keep its space for ever. As an entry it can be read, ages, and gives way to writes.
 		err = s.stage(ctx, disk, func(ctx context.Context, w *staging) error {
 			if err := w.share(ctx, source, from); err != nil {

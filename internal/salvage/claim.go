@@ -2,7 +2,7 @@ package salvage
 
 import "fmt"
 
-var errFull = fmt.Errorf("%w: other entries fill ringlog.salvage.max.bytes, or are too many", ErrNoRoom)
+var errFull = fmt.Errorf("%w: other entries fill ringlog.salvage.max.bytes, or are too many", errNoRoom)
 
 // claimRoom fails unless h fits beside the stored entries and those of other claims. Call release once h is listed.
 func (s *Store) claimRoom(h *header) (release func(), err error) {

@@ -15,7 +15,7 @@ func TestRecordsThatCanWaitEvictNothing(t *testing.T) {
 		_, err := first.try(request)
 		r.check(err)
 	}
-	if _, err := second.try(request); !errors.Is(err, ErrNoRoom) {
+	if _, err := second.try(request); !errors.Is(err, errNoRoom) {
 		t.Fatalf("above the limit: %v", err)
 	}
 	r.limits.Bytes++

@@ -61,7 +61,7 @@ func TestReclaimAbandonsAnUnfinishedEntryFirst(t *testing.T) {
 	}()
 	<-reading
 	r.Reclaim(0, func() int64 { return int64(len(r.names(0)) - 1) })
-	if err := <-failed; !errors.Is(err, ErrNoRoom) || r.state() != "1" {
+	if err := <-failed; !errors.Is(err, errNoRoom) || r.state() != "1" {
 		t.Errorf("%v, leaving %s", err, r.state())
 	}
 }

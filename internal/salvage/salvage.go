@@ -19,8 +19,8 @@ var (
 	ErrNotFound = errors.New("salvage: no such entry")
 	// ErrUnavailable is returned when the disk is offline.
 	ErrUnavailable = errors.New("salvage: the disk is offline")
-	// ErrNoRoom is returned when the records exceed the size limit or the free space.
-	ErrNoRoom = errors.New("salvage: no room for the records")
+	// errNoRoom is returned when the records exceed the size limit or the free space.
+	errNoRoom = errors.New("salvage: no room for the records")
 )
 
 // Reason says why records were set aside. The values are stored.

@@ -23,8 +23,8 @@ import (
 const stagingMax = 4
 
 var (
-	errTooLarge = fmt.Errorf("%w: they exceed ringlog.salvage.max.bytes", ErrNoRoom)
-	errDiskFull = fmt.Errorf("%w: the disk is nearly full", ErrNoRoom)
+	errTooLarge = fmt.Errorf("%w: they exceed ringlog.salvage.max.bytes", errNoRoom)
+	errDiskFull = fmt.Errorf("%w: the disk is nearly full", errNoRoom)
 )
 
 // staging is the directory of an entry that is being written.
@@ -130,7 +130,7 @@ func (w *staging) share(ctx context.Context, source *Source, from int64) error {
 		case err == nil:
 			from = end
 		case !errors.Is(err, fs.ErrNotExist):
-			return fmt.Errorf("%w, and the log's files cannot be linked: %w", ErrNoRoom, err)
+			return fmt.Errorf("%w, and the log's files cannot be linked: %w", errNoRoom, err)
 		}
 	}
 	if err := source.each(ctx, from, source.limit, w.write); err != nil {

@@ -389,7 +389,7 @@ func TestNoRoomFailsUnlessAccepted(t *testing.T) {
 		l := r.newLog(1, "11 11")
 		restrict(r)
 		for _, request := range []Request{{}, {Accepted: true, Reason: ReasonUncommitted}, {Accepted: true, Reason: ReasonSuperseded}} {
-			if _, err := l.try(request); !errors.Is(err, ErrNoRoom) || r.names(0) != nil {
+			if _, err := l.try(request); !errors.Is(err, errNoRoom) || r.names(0) != nil {
 				t.Fatalf("%s, %+v: %v, left %v", cause, request, err, r.names(0))
 			}
 		}

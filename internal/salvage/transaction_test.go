@@ -66,7 +66,7 @@ func TestTransactionNeedsNoRoomForOtherBatches(t *testing.T) {
 func TestTransactionThatCanWaitIsNotEvicted(t *testing.T) {
 	r := newRig(t)
 	r.disks[0].FreeBytesMin = 1 << 60
-	if err := r.newLog(1, "pp").addTransaction(Request{Accepted: true, CanWait: true}); !errors.Is(err, ErrNoRoom) || r.state() != "" {
+	if err := r.newLog(1, "pp").addTransaction(Request{Accepted: true, CanWait: true}); !errors.Is(err, errNoRoom) || r.state() != "" {
 		t.Errorf("%v, entries %q", err, r.state())
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"ringlog/meta"
 )
 
-// CopyCheck returns CheckCopy, or nil if ACLs are off.
+// CopyCheck returns checkCopy, or nil if ACLs are off.
 func (a *Authority) CopyCheck() func(source, target string) error {
 	if !a.enforcing {
 		return nil
 	}
-	return a.CheckCopy
+	return a.checkCopy
 }
 
 // deniedSource returns a topic that the session may not read, and whose records a request would read as copies, or "".
@@ -56,9 +56,9 @@ func (s *Session) CheckLetter(queue, source string) error {
 	return nil
 }
 
-// CheckCopy returns an error if anybody, from any address, may read the topic target but not source. It guards
+// checkCopy returns an error if anybody, from any address, may read the topic target but not source. It guards
 // records that the broker copies on its own authority. The error names principals, so it is not for clients.
-func (a *Authority) CheckCopy(source, target string) error {
+func (a *Authority) checkCopy(source, target string) error {
 	image := a.Image()
 	if image == UnknownAccess() {
 		return share.ErrReadersUnknown

@@ -33,7 +33,7 @@ func TestCheckCopyAgreesWithEveryClient(t *testing.T) {
 				leaks = leaks || s.Allows(meta.OpRead, topic, "dlq.jobs") && !s.Allows(meta.OpRead, topic, "jobs")
 			}
 		}
-		if err := authority.CheckCopy("jobs", "dlq.jobs"); (err != nil) != leaks {
+		if err := authority.checkCopy("jobs", "dlq.jobs"); (err != nil) != leaks {
 			t.Fatalf("%+v, open by default %t: %v", acls, authority.allowByDefault, err)
 		}
 	}
@@ -42,7 +42,7 @@ func TestCheckCopyAgreesWithEveryClient(t *testing.T) {
 func TestCheckCopyCountsADenyInAnotherSpelling(t *testing.T) {
 	reader, legacy := readACL("*", "2.5.4.5=#130137,CN=pump", false), "SERIALNUMBER=7,CN=pump"
 	for denial, leaks := range map[meta.ACL]bool{readACL("jobs", legacy, true): true, readACL("*", legacy, true): false, readACL("jobs", "CN=other,O=a b", true): false} {
-		if err := aliceUnder(t, reader, denial).listener.authority.CheckCopy("jobs", "dlq.jobs"); (err != nil) != leaks {
+		if err := aliceUnder(t, reader, denial).listener.authority.checkCopy("jobs", "dlq.jobs"); (err != nil) != leaks {
 			t.Errorf("%+v: %v", denial, err)
 		}
 	}
@@ -51,7 +51,7 @@ func TestCheckCopyCountsADenyInAnotherSpelling(t *testing.T) {
 func TestCheckCopyCountsWithdrawnAccess(t *testing.T) {
 	s := aliceWith(t, meta.AlterAccess{AddACLs: []meta.ACL{readACL("*", "alice", false)}})
 	withdraw(t, s, meta.AlterAccess{AddACLs: []meta.ACL{readACL("jobs", "alice", true)}})
-	if s.listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+	if s.listener.authority.checkCopy("jobs", "dlq.jobs") == nil {
 		t.Error("alice would get copies")
 	}
 }
@@ -59,7 +59,7 @@ func TestCheckCopyCountsWithdrawnAccess(t *testing.T) {
 func TestCheckCopyFindsTheRestOfAWiderNetwork(t *testing.T) {
 	source, target := readACL("jobs", "alice", false), readACL("dlq.jobs", "alice", false)
 	source.Host, target.Host = "10.0.0.0/24", "10.0.0.0/16"
-	if aliceUnder(t, source, target).listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+	if aliceUnder(t, source, target).listener.authority.checkCopy("jobs", "dlq.jobs") == nil {
 		t.Error("alice would get copies at 10.0.1.0")
 	}
 }
@@ -75,18 +75,18 @@ func TestCheckCopyCountsEveryMappedNameOfACertificate(t *testing.T) {
 		if s.Allows(meta.OpRead, topic, "jobs") || !s.Allows(meta.OpRead, topic, "dlq.jobs") {
 			t.Fatalf("%+v: the certificate must read only the letters", row)
 		}
-		if p.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+		if p.authority.checkCopy("jobs", "dlq.jobs") == nil {
 			t.Errorf("%+v: the certificate would get copies", row)
 		}
 		p.alter(meta.AlterAccess{AddACLs: []meta.ACL{readACL("dlq.jobs", row.denied, true)}})
-		if err := p.authority.CheckCopy("jobs", "dlq.jobs"); err != nil {
+		if err := p.authority.checkCopy("jobs", "dlq.jobs"); err != nil {
 			t.Errorf("%+v, denied on both topics: %v", row, err)
 		}
 	}
 }
 
 func TestCheckCopyNeedsKnownACLs(t *testing.T) {
-	if a := (&Authority{enforcing: true, Image: UnknownAccess}); !errors.Is(a.CheckCopy("jobs", "dlq.jobs"), share.ErrReadersUnknown) {
+	if a := (&Authority{enforcing: true, Image: UnknownAccess}); !errors.Is(a.checkCopy("jobs", "dlq.jobs"), share.ErrReadersUnknown) {
 		t.Error("unknown ACLs decide about copies")
 	}
 }
@@ -99,7 +99,7 @@ func TestCheckCopyCountsTheTextOfAHexadecimalValue(t *testing.T) {
 	if s.identity.Store(identityOf(rules, name)); s.Allows(meta.OpRead, topic, "jobs") || !s.Allows(meta.OpRead, topic, "dlq.jobs") {
 		t.Fatalf("%+v must read only the letters", name)
 	}
-	if s.listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+	if s.listener.authority.checkCopy("jobs", "dlq.jobs") == nil {
 		t.Errorf("%+v would get copies", name)
 	}
 }

@@ -16,10 +16,10 @@ import (
 // Errors of Web and Caller.
 var (
 	ErrLoginRequired   = errors.New("security: login is required")
-	ErrTooManyFailures = errors.New("security: too many failed logins: try again in a minute")
-	ErrStarting        = errors.New("security: the broker is starting")
-	ErrNoCertificate   = errors.New("security: this port requires a client certificate")
-	ErrInsecure        = errors.New("security: login from another machine needs HTTPS: add ADMIN:SSL to listener.security.protocol.map, " +
+	errTooManyFailures = errors.New("security: too many failed logins: try again in a minute")
+	errStarting        = errors.New("security: the broker is starting")
+	errNoCertificate   = errors.New("security: this port requires a client certificate")
+	errInsecure        = errors.New("security: login from another machine needs HTTPS: add ADMIN:SSL to listener.security.protocol.map, " +
 		"or set admin-tls-proxy behind a proxy that terminates TLS")
 	ErrReadOnly = errors.New("security: records and changes are off because other machines can reach this port without login: " +
 		"enable SASL, or set admin-allow-anyone")
@@ -33,11 +33,11 @@ func HTTPStatus(err error) int {
 	switch {
 	case is(ErrLoginRequired, ErrAuthentication):
 		return http.StatusUnauthorized
-	case is(ErrInsecure, ErrNoCertificate, ErrReadOnly, ErrTopicDenied, ErrGroupDenied, ErrClusterDenied, ErrTransactionalDenied):
+	case is(errInsecure, errNoCertificate, ErrReadOnly, ErrTopicDenied, ErrGroupDenied, ErrClusterDenied, ErrTransactionalDenied):
 		return http.StatusForbidden
-	case is(ErrTooManyFailures, ErrQuota):
+	case is(errTooManyFailures, ErrQuota):
 		return http.StatusTooManyRequests
-	case is(ErrStarting, errAuditStalled):
+	case is(errStarting, errAuditStalled):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError
@@ -120,15 +120,15 @@ func (w *Web) needsLogin() bool { return w.methods != LoginMethods{} }
 
 func (w *Web) encrypted(r *http.Request) bool { return r.TLS != nil || w.options.TLSProxy }
 
-// Available returns nil if the sender of r may be asked for credentials, and else ErrStarting, ErrInsecure or ErrNoCertificate.
+// Available returns nil if the sender of r may be asked for credentials, and else errStarting, errInsecure or errNoCertificate.
 func (w *Web) Available(r *http.Request) error {
 	switch {
 	case !w.options.Ready():
-		return ErrStarting
+		return errStarting
 	case w.needsLogin() && !w.encrypted(r) && !w.options.Port.sessionFrom(r.RemoteAddr).address.IsLoopback():
-		return ErrInsecure
+		return errInsecure
 	case w.options.RequireCertificate && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0):
-		return ErrNoCertificate
+		return errNoCertificate
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 		return caller, s.identify(nil)
 	}
 	caller.access = s.access()
-	if id := w.logins.find(w.cookieValue(r), caller.access, r.Header.Get(PollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
+	if id := w.logins.find(w.cookieValue(r), caller.access, r.Header.Get(pollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
 		s.identity.Store(id)
 		caller.hasSession = true
 		return caller, nil
@@ -247,8 +247,8 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	began, result := time.Now(), step{user: with.User}
 	attempted := cmp.Or(with.Token, with.User) // so that one expired token does not lock out all others from its address
 	if w.failures.exceeded(s.address, attempted, began) {
-		s.auditFailure(with.User, ErrTooManyFailures)
-		return ErrTooManyFailures
+		s.auditFailure(with.User, errTooManyFailures)
+		return errTooManyFailures
 	}
 	switch {
 	case with.Token != "" && w.methods.Token:
@@ -260,8 +260,8 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	}
 	// Concurrent guesses all pass the first check, so the limit is checked again before the outcome is revealed.
 	if !w.failures.settle(s.address, attempted, err != nil, time.Now()) {
-		s.auditFailure(with.User, ErrTooManyFailures)
-		return ErrTooManyFailures
+		s.auditFailure(with.User, errTooManyFailures)
+		return errTooManyFailures
 	}
 	if err != nil {
 		return s.reject(began, result.user, err)

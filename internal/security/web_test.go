@@ -44,7 +44,7 @@ func webRequest(with ...credentials) *http.Request {
 
 func remote(r *http.Request)  { r.RemoteAddr = "192.0.2.1:1" }
 func overTLS(r *http.Request) { r.TLS = new(tls.ConnectionState) }
-func polling(r *http.Request) { r.Header.Set(PollHeader, "1") }
+func polling(r *http.Request) { r.Header.Set(pollHeader, "1") }
 
 func visit(w *Web, with ...credentials) (caller *Caller, err error) {
 	w.Require(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { caller = CallerOf(r.Context()) }),
@@ -84,7 +84,7 @@ func TestWebNeedsLoginWhenClientsDo(t *testing.T) {
 	expectVisit(t, "open broker", webFor(mutual, nil), "User:ANONYMOUS", remote)
 	mutual.clientAuth = tls.RequireAndVerifyClientCert
 	expectVisit(t, "clients need certificates", webFor(mutual, nil), ErrLoginRequired)
-	expectVisit(t, "starting", webFor(mutual, func(o *WebOptions) { o.Ready = func() bool { return false } }), ErrStarting)
+	expectVisit(t, "starting", webFor(mutual, func(o *WebOptions) { o.Ready = func() bool { return false } }), errStarting)
 
 	certificate := func(r *http.Request) {
 		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{certificateOf("CN=alice")}}}
@@ -96,10 +96,10 @@ func TestWebNeedsLoginWhenClientsDo(t *testing.T) {
 func TestWebAsksForNoPasswordOverPlaintext(t *testing.T) {
 	p := openPort(t, "SASL_PLAINTEXT", passwordSettings())
 	w, password := webFor(p, nil), byPassword("alice", secret)
-	expectVisit(t, "plaintext", w, ErrInsecure, remote, password)
+	expectVisit(t, "plaintext", w, errInsecure, remote, password)
 	expectVisit(t, "TLS", w, "User:alice", remote, overTLS, password)
 	expectVisit(t, "proxy", webFor(p, func(o *WebOptions) { o.TLSProxy = true }), "User:alice", remote, password)
-	if err := w.Login(httptest.NewRecorder(), webRequest(remote), aliceCredentials); err != ErrInsecure {
+	if err := w.Login(httptest.NewRecorder(), webRequest(remote), aliceCredentials); err != errInsecure {
 		t.Errorf("login over plaintext: %v", err)
 	}
 	for want, r := range map[string]*http.Request{
@@ -227,8 +227,8 @@ func TestFailedLoginsAreLimited(t *testing.T) {
 		for range failuresPerUser {
 			expectVisit(t, "guess", w, ErrAuthentication, byPassword("alice", "guess"))
 		}
-		expectVisit(t, "another guess", w, ErrTooManyFailures, byPassword("alice", "guess"))
-		expectVisit(t, "right password at the limit", w, ErrTooManyFailures, byPassword("alice", secret))
+		expectVisit(t, "another guess", w, errTooManyFailures, byPassword("alice", "guess"))
+		expectVisit(t, "right password at the limit", w, errTooManyFailures, byPassword("alice", secret))
 		advance(time.Minute)
 		expectVisit(t, "a minute later", w, "User:alice", byPassword("alice", secret))
 	})

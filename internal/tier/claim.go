@@ -25,16 +25,16 @@ const (
 )
 
 var (
-	// ErrMismatch means that the store is not the one that the metadata describes. The broker then only reads it.
-	ErrMismatch = errors.New("store mismatch")
+	// errMismatch means that the store is not the one that the metadata describes. The broker then only reads it.
+	errMismatch = errors.New("store mismatch")
 	// ErrWaiting means that the broker does not know yet whether it may change the store.
 	ErrWaiting = errors.New("waiting for the cluster to confirm that it owns the store")
 
-	errNoClaim     = fmt.Errorf("%w: the store lacks this cluster's claim; check the mount and ringlog.remote.url, or see ringlog tier take --help", ErrMismatch)
-	errOlderStore  = fmt.Errorf("%w: the store is an older copy; use the current one, or see ringlog tier take --help", ErrMismatch)
-	errOtherOwner  = fmt.Errorf("%w: a later state or another copy of this cluster has used the store; if that one is gone for good, run ringlog tier take", ErrMismatch)
-	errRecovered   = fmt.Errorf("%w: the store belongs to the cluster that this one was recovered from; if that one is gone for good, run ringlog tier take", ErrMismatch)
-	errNoCatalogue = fmt.Errorf("%w: a committed catalogue is missing; check the mount and ringlog.remote.url, or see ringlog tier take --help", ErrMismatch)
+	errNoClaim     = fmt.Errorf("%w: the store lacks this cluster's claim; check the mount and ringlog.remote.url, or see ringlog tier take --help", errMismatch)
+	errOlderStore  = fmt.Errorf("%w: the store is an older copy; use the current one, or see ringlog tier take --help", errMismatch)
+	errOtherOwner  = fmt.Errorf("%w: a later state or another copy of this cluster has used the store; if that one is gone for good, run ringlog tier take", errMismatch)
+	errRecovered   = fmt.Errorf("%w: the store belongs to the cluster that this one was recovered from; if that one is gone for good, run ringlog tier take", errMismatch)
+	errNoCatalogue = fmt.Errorf("%w: a committed catalogue is missing; check the mount and ringlog.remote.url, or see ringlog tier take --help", errMismatch)
 )
 
 func (t *Tier) claimPrefix() string { return t.options.ClusterID + "/owner/" }
@@ -50,7 +50,7 @@ func parseClaim(key string) (c meta.StoreClaim, ok bool) {
 	return c, err == nil
 }
 
-// compareClaims returns an ErrMismatch unless the claims found in a store are those of the image's cluster.
+// compareClaims returns an errMismatch unless the claims found in a store are those of the image's cluster.
 func compareClaims(image *meta.Image, found []meta.StoreClaim) error {
 	s := image.RemoteStore()
 	unknown := func(c meta.StoreClaim) bool { return c.Sequence > s.Claim.Sequence && !slices.Contains(s.Pending, c) }

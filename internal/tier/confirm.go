@@ -124,7 +124,7 @@ func (t *Tier) confirmForFollower(key partitionKey, c *confirmation, from, to in
 	log := t.options.Image().RemoteLog(key.topic, key.partition)
 	end, err := t.confirm(t.closing, log, from, min(to, log.End), confirmSegmentsMax)
 	<-t.confirming
-	if err != nil && !errors.Is(err, ErrMismatch) && !errors.Is(err, ErrWaiting) && t.closing.Err() == nil && !t.outdated(log) {
+	if err != nil && !errors.Is(err, errMismatch) && !errors.Is(err, ErrWaiting) && t.closing.Err() == nil && !t.outdated(log) {
 		t.failures.Add(1)
 		t.log.Error("cannot find a follower's records in tiered storage; local segments are kept", "id", key.topic, "partition", key.partition, "error", err)
 	}

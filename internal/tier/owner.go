@@ -71,14 +71,14 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 		case !controls(image, node):
 		case mode == meta.TakeoverAcceptingLoss && !fresh:
 			err = o.endTakeover(ctx, mode, errInterrupted)
-		case err == nil || errors.Is(err, ErrMismatch):
+		case err == nil || errors.Is(err, errMismatch):
 			err = o.endTakeover(ctx, mode, o.takeOver(ctx, image, found))
 		default:
 			err = o.endTakeover(ctx, mode, err)
 		}
 	case err == nil && renewalDue(image, node, o.period, now.Sub(o.matchingSince), now.Sub(o.changedAt)):
 		err = o.renew(ctx, image, found)
-		if err != nil && !errors.Is(err, ErrMismatch) && (isStale(err) || holdsClaim(image, node)) {
+		if err != nil && !errors.Is(err, errMismatch) && (isStale(err) || holdsClaim(image, node)) {
 			o.noteFailedRenewal(ctx, err)
 			err = nil // deletions must go on in a full store
 		}
@@ -90,7 +90,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 	if err != nil {
 		o.matchingSince = time.Time{}
 	}
-	if errors.Is(err, ErrMismatch) && o.claim != (meta.StoreClaim{}) && o.options.Store.Delete(ctx, objstore.Object{Key: o.claimKey(o.claim)}) == nil {
+	if errors.Is(err, errMismatch) && o.claim != (meta.StoreClaim{}) && o.options.Store.Delete(ctx, objstore.Object{Key: o.claimKey(o.claim)}) == nil {
 		o.claim = meta.StoreClaim{} // withdrawn, because it would stop the real owner
 	}
 	if ctx.Err() == nil {
@@ -119,7 +119,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 func (o *owner) survey(ctx context.Context, now time.Time) (*meta.Image, []meta.StoreClaim, error) {
 	var listing []objstore.Object
 	image, found, err := o.inspectListing(ctx, &listing)
-	if err != nil && !errors.Is(err, ErrMismatch) {
+	if err != nil && !errors.Is(err, errMismatch) {
 		return image, found, err
 	}
 	o.notePlaces(image, listing)
@@ -248,14 +248,14 @@ func (t *Tier) report(err error) {
 	t.storeErr = err
 	t.mu.Unlock()
 	switch {
-	case errors.Is(err, ErrMismatch):
+	case errors.Is(err, errMismatch):
 		t.logMismatch(err)
 	case err != nil && err != ErrWaiting:
 		t.failures.Add(1)
 		if !t.warnIfUncommitted(err) {
 			t.log.Error("tiered storage is unavailable", "error", err)
 		}
-	case err == nil && errors.Is(before, ErrMismatch):
+	case err == nil && errors.Is(before, errMismatch):
 		t.options.Logger.Info("tiered storage matches the metadata again")
 	}
 }
@@ -288,11 +288,11 @@ func (o *owner) noteSuperseded(now time.Time) {
 // Superseded means nothing, so call this first.
 func (t *Tier) Checked() bool { return t.checked.Load() }
 
-// Mismatch returns an ErrMismatch while this broker finds that its store is not the cluster's.
+// Mismatch returns an errMismatch while this broker finds that its store is not the cluster's.
 func (t *Tier) Mismatch() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if errors.Is(t.storeErr, ErrMismatch) {
+	if errors.Is(t.storeErr, errMismatch) {
 		return t.storeErr
 	}
 	return t.missingErr

@@ -16,7 +16,7 @@ import (
 // markers in the store. Another place proves that the directory was copied, and the same mount proves that it was not.
 // Between the two, the site (site.go) says whether a block-level clone is probable.
 
-var errMoved = fmt.Errorf("%w: this broker's data directory was copied or replaced since it used the store; if the original is gone for good, run ringlog cluster upgrade finalize", ErrMismatch)
+var errMoved = fmt.Errorf("%w: this broker's data directory was copied or replaced since it used the store; if the original is gone for good, run ringlog cluster upgrade finalize", errMismatch)
 
 // marker is what the store has of one kind of a broker's markers.
 type marker struct {

@@ -30,8 +30,8 @@ func TestWrongStoreChangesNothingUntilTheRightOneReturns(t *testing.T) {
 					case "at startup":
 						r.restart(1)
 					}
-					r.expectNoChange(ErrMismatch)
-					r.expectMismatch(ErrMismatch)
+					r.expectNoChange(errMismatch)
+					r.expectMismatch(errMismatch)
 					if _, err := os.Stat(dir); wrong == "absent" && err == nil {
 						r.t.Error("the missing directory was created")
 					}
@@ -52,7 +52,7 @@ func TestFirstUploadOfAPartitionNeedsTheRightStore(t *testing.T) {
 		other := r.round()
 		other.Topic, _ = r.image.Topic("u")
 		r.produce(4)
-		if err := other.run(r.t.Context()); !errors.Is(err, ErrMismatch) || len(r.objects()) > 0 || r.start != 4 {
+		if err := other.run(r.t.Context()); !errors.Is(err, errMismatch) || len(r.objects()) > 0 || r.start != 4 {
 			r.t.Errorf("%v, objects %v, local start %d", err, r.objects(), r.start)
 		}
 	})
@@ -102,7 +102,7 @@ func TestLeaderKeepsSegmentsThatItCannotFindRemotely(t *testing.T) {
 	atEachLevel(t, func(r *rig) {
 		right := r.withCopyInBothTiers().store.dir
 		r.store.mount(r.t.TempDir())
-		r.expectNoChange(ErrMismatch)
+		r.expectNoChange(errMismatch)
 		r.store.mount(right)
 		r.config.Tier.CopyDisabled = true
 		r.check(os.Remove(r.object(".segment", 1)))
@@ -157,7 +157,7 @@ func TestFollowerDeletesOnlyWhatItFinds(t *testing.T) {
 			expect(0, 12, 4)
 			r.store.mount(t.TempDir())
 			expect(0, 12, 0)
-			r.expectMismatch(ErrMismatch)
+			r.expectMismatch(errMismatch)
 		})
 	}
 }
@@ -181,7 +181,7 @@ func TestOutdatedCopyChangesNothing(t *testing.T) {
 				c.restart(1)
 				c.pass(time.Hour)
 				act(c)
-				c.expectNoChange(ErrMismatch)
+				c.expectNoChange(errMismatch)
 				r.produce(4)
 				r.expect(0, 12)
 			})
@@ -326,11 +326,11 @@ func TestUpgradeAdoptsOnlyAStoreWithTheCommittedCatalogues(t *testing.T) {
 		right := r.copyStore()
 		damage(r)
 		r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
-		r.expectMismatch(ErrMismatch)
+		r.expectMismatch(errMismatch)
 		if r.pass(0); r.image.RemoteStore().Claimed() || r.Mismatch() == nil {
 			t.Errorf("%s: %+v, %v", name, r.image.RemoteStore(), r.Mismatch())
 		}
-		r.expectNoChange(ErrMismatch)
+		r.expectNoChange(errMismatch)
 		r.store.mount(right)
 		r.expectMismatch(nil)
 		r.expect(0, 12)
@@ -384,7 +384,7 @@ func TestIncompleteStoreIsTakenOnlyWithConsent(t *testing.T) {
 		if rejection := r.take(meta.TakeoverIfComplete); !strings.Contains(rejection, "t-0") || r.image.RemoteStore().Claim != claim {
 			t.Fatalf("%s: %+v", wrong, r.image.RemoteStore())
 		}
-		r.expectNoChange(ErrMismatch)
+		r.expectNoChange(errMismatch)
 		if rejection := r.take(meta.TakeoverAcceptingLoss); rejection != "" {
 			t.Fatal(rejection)
 		}

@@ -125,7 +125,7 @@ func (t *Tier) checkAdoption(ctx context.Context, image *meta.Image) error {
 			return meta.ErrStaleRemoteStore
 		case !found.committed && r.Topic.Tiered():
 			return fmt.Errorf("%w: the store lacks the committed catalogue of %s-%d; check the mount and ringlog.remote.url, or see ringlog tier take --help",
-				ErrMismatch, r.Topic.Name, r.ID)
+				errMismatch, r.Topic.Name, r.ID)
 		}
 		return t.checkLatest(ctx, r.remote, !found.committed)
 	})

@@ -17,7 +17,7 @@ import (
 // unusedPeriods is how many renewal periods pass between two listings of an unused store. It may be mounted late.
 const unusedPeriods = 6
 
-var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, finalize any upgrade and run ringlog tier take", ErrMismatch)
+var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, finalize any upgrade and run ringlog tier take", errMismatch)
 
 // unusedCheck is the last result of a search for unknown segments.
 type unusedCheck struct {
@@ -40,7 +40,7 @@ func (o *owner) watchUnusedStore(ctx context.Context, now time.Time) {
 	}
 	switch {
 	case ctx.Err() != nil || o.options.Image().UsesRemoteStore():
-	case errors.Is(err, ErrMismatch):
+	case errors.Is(err, errMismatch):
 		o.report(err)
 	case err == nil:
 		o.report(ErrWaiting) // the first tiered topic still needs a whole comparison

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// SuspectAfter is how long a transaction is open in a partition before its coordinator is looked for.
-	SuspectAfter = 3 * time.Second
+	// suspectAfter is how long a transaction is open in a partition before its coordinator is looked for.
+	suspectAfter = 3 * time.Second
 	// recheckMax bounds the pause between two such checks, which otherwise grows with the transaction's age.
 	recheckMax = time.Minute
 )
@@ -50,7 +50,7 @@ func (s Suspects) Observe(now time.Duration, partitions map[Partition]Progress) 
 	for _, p := range slices.SortedFunc(maps.Keys(partitions), comparePartitions) {
 		switch x := s[p]; {
 		case x == nil || x.progress != partitions[p] && len(x.unclaimed) == 0:
-			s[p] = &suspect{progress: partitions[p], since: now, due: now + SuspectAfter}
+			s[p] = &suspect{progress: partitions[p], since: now, due: now + suspectAfter}
 		case x.progress != partitions[p] || now >= x.due:
 			x.progress, due = partitions[p], append(due, p)
 		}

@@ -22,8 +22,8 @@ func TestOnlyATransactionThatStaysUnclaimedHangs(t *testing.T) {
 		}
 	}
 	check(0, 0, nil, nil, false)
-	check(SuspectAfter, 0, []Open{old}, map[Claim]bool{old.Claim(): true}, true)
-	check(SuspectAfter-1, 0, nil, nil, false) // a claimed one is checked less and less often
+	check(suspectAfter, 0, []Open{old}, map[Claim]bool{old.Claim(): true}, true)
+	check(suspectAfter-1, 0, nil, nil, false) // a claimed one is checked less and less often
 	check(1, 0, []Open{old}, nil, true)       // its marker may have come just before the claims
 	check(time.Second, 9, []Open{next}, nil, true)
 	check(time.Second, 9, []Open{next, other}, nil, true, next)

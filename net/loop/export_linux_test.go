@@ -8,7 +8,7 @@ import (
 
 // ListenWithSocketBell is Listen on gnet with the wake-up that macOS and FreeBSD use.
 func ListenWithSocketBell(ctx context.Context, addr string, options Options) (*Listener, error) {
-	options.EnsureDefaults()
+	options.ensureDefaults()
 	loops, err := startGnet(options.LoopCount, options.Logger, newSocketBell)
 	if err != nil {
 		return nil, err

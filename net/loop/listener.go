@@ -29,7 +29,7 @@ type Listener struct {
 // Listen starts to serve addr ("host:port"). ctx bounds only the listening
 // itself (name resolution). Stop the listener with Shutdown or Close.
 func Listen(ctx context.Context, addr string, options Options) (*Listener, error) {
-	options.EnsureDefaults()
+	options.ensureDefaults()
 	if err := options.Validate(); err != nil {
 		return nil, fmt.Errorf("loop: options of listener %s: %w", addr, err)
 	}

@@ -49,8 +49,8 @@ var cores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 // with one loop, 27,000 with two.
 func DefaultLoopCount() int { return min((cores+1)/2, loopCountDefaultMax) }
 
-// EnsureDefaults fills in what is zero.
-func (o *Options) EnsureDefaults() {
+// ensureDefaults fills in what is zero.
+func (o *Options) ensureDefaults() {
 	o.Options.EnsureDefaults()
 	if o.LoopCount == 0 {
 		o.LoopCount = DefaultLoopCount()

@@ -19,13 +19,13 @@ import (
 // Reasons for which this package ends a connection. They are what
 // Session.Closed and Events.Closed receive, wrapped.
 var (
-	// ErrIdle is the reason when nothing came for IdleTimeout.
-	ErrIdle = errors.New("stream: idle for too long")
+	// errIdle is the reason when nothing came for IdleTimeout.
+	errIdle = errors.New("stream: idle for too long")
 	// ErrSilent is the reason when a connection never sent a whole frame, for
 	// FirstFrameTimeout or until its place was needed.
 	ErrSilent = errors.New("stream: no request received on connection")
-	// ErrUnfinishedFrame is the reason when a frame did not arrive within FrameTimeout.
-	ErrUnfinishedFrame = errors.New("stream: frame not finished in time")
+	// errUnfinishedFrame is the reason when a frame did not arrive within FrameTimeout.
+	errUnfinishedFrame = errors.New("stream: frame not finished in time")
 	// ErrSlowReader is the reason when replies could not be written within WriteTimeout.
 	ErrSlowReader = errors.New("stream: peer reads too slowly")
 	// ErrMemoryTimeout is the reason when a frame held memory that others waited for,

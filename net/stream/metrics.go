@@ -111,15 +111,15 @@ func (m *Metrics) countClosed(reason error) (notable bool) {
 	}{
 		{frontend.ErrFrameTooLarge, &m.FramesTooLarge},
 		{frontend.ErrMalformed, &m.FramesMalformed},
-		{ErrIdle, &m.IdleClosed},
+		{errIdle, &m.IdleClosed},
 		{ErrSilent, &m.SilentClosed},
-		{ErrUnfinishedFrame, &m.UnfinishedFramesClosed},
+		{errUnfinishedFrame, &m.UnfinishedFramesClosed},
 		{ErrSlowReader, &m.SlowReadersClosed},
 		{ErrMemoryTimeout, &m.MemoryTimeoutsClosed},
 	} {
 		if errors.Is(reason, kind.reason) {
 			kind.counter.Add(1)
-			return kind.reason != ErrIdle
+			return kind.reason != errIdle
 		}
 	}
 	return false

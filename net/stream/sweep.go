@@ -106,7 +106,7 @@ func (c *connection) overdue(now time.Time) error {
 	if !partial {
 		p.seen.frames.restart(now)
 	} else if unfinished > max(options.FrameTimeout, grace) {
-		return fmt.Errorf("%w: %v", ErrUnfinishedFrame, unfinished)
+		return fmt.Errorf("%w: %v", errUnfinishedFrame, unfinished)
 	} else if blocksOthers := c.listener.contendedSweeps[p.paced.Load()] > 1; blocksOthers && tooSlow {
 		return fmt.Errorf("%w: it arrived too slowly for %v while other requests waited", ErrMemoryTimeout, unfinished)
 	}
@@ -115,7 +115,7 @@ func (c *connection) overdue(now time.Time) error {
 	} else if idle > max(options.FirstFrameTimeout, grace) && !p.spoke.Load() && !partial {
 		return fmt.Errorf("%w: %v", ErrSilent, idle)
 	} else if min(idle, sinceWrite) > options.IdleTimeout { // a subscriber may only receive pushes
-		return fmt.Errorf("%w: %v", ErrIdle, idle)
+		return fmt.Errorf("%w: %v", errIdle, idle)
 	}
 	return nil
 }

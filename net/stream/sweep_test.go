@@ -40,7 +40,7 @@ func TestConnectionThatReceivesPushesIsNotIdle(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.overdue(now.Add(2 * time.Minute)); !errors.Is(err, ErrIdle) {
+	if err := c.overdue(now.Add(2 * time.Minute)); !errors.Is(err, errIdle) {
 		t.Errorf("after the last push: %v, want ErrIdle", err)
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Campaign runs many histories.
-type Campaign struct {
+// campaign runs many histories.
+type campaign struct {
 	Binaries         Binaries
 	Parallel         int
 	Duration, Shrink time.Duration
@@ -32,16 +32,16 @@ type tally struct {
 	sync.Mutex
 	histories, failed int
 	wall              time.Duration
-	seeds             map[Class][]uint64
+	seeds             map[class][]uint64
 }
 
 // Run fails if a history has a failing finding, or if many are inconclusive.
-func (c Campaign) Run(ctx context.Context, plans []Plan) (err error) {
+func (c campaign) Run(ctx context.Context, plans []Plan) (err error) {
 	if c.Scratch, err = os.MkdirTemp(c.Scratch, "explorer-"); err != nil {
 		return err
 	}
 	defer os.RemoveAll(c.Scratch)
-	began, t := time.Now(), tally{seeds: map[Class][]uint64{}}
+	began, t := time.Now(), tally{seeds: map[class][]uint64{}}
 	var running errgroup.Group
 	running.SetLimit(c.Parallel)
 	for i, plan := range plans {
@@ -63,14 +63,14 @@ func (c Campaign) Run(ctx context.Context, plans []Plan) (err error) {
 	switch {
 	case t.failed > 0:
 		return errors.Join(err, fmt.Errorf("%d histories failed; see %s", t.failed, c.Keep))
-	case 2*len(t.seeds[Inconclusive]) > t.histories:
+	case 2*len(t.seeds[inconclusive]) > t.histories:
 		return errors.Join(err, errors.New("most histories were inconclusive"))
 	}
 	return errors.Join(err, ctx.Err())
 }
 
 // explore runs one history, and reports, keeps and shrinks it.
-func (c Campaign) explore(ctx context.Context, plan Plan, dir string, t *tally) (err error) {
+func (c campaign) explore(ctx context.Context, plan Plan, dir string, t *tally) (err error) {
 	defer os.RemoveAll(dir)
 	began := time.Now()
 	findings := Execute(ctx, plan, c.Binaries, dir)
@@ -78,7 +78,7 @@ func (c Campaign) explore(ctx context.Context, plan Plan, dir string, t *tally) 
 		return nil
 	}
 	took, kept := time.Since(began), filepath.Join(c.Keep, fmt.Sprint(plan.Seed))
-	failure := slices.IndexFunc(findings, func(f Finding) bool { return f.Class.fails() })
+	failure := slices.IndexFunc(findings, func(f finding) bool { return f.Class.fails() })
 	report := fmt.Sprintf("seed %d: %s in %.1f s\n", plan.Seed, verdict(findings), took.Seconds())
 	for _, f := range findings {
 		report += fmt.Sprintf("  %v\n", f)
@@ -88,7 +88,7 @@ func (c Campaign) explore(ctx context.Context, plan Plan, dir string, t *tally) 
 	}
 	if failure >= 0 && c.Shrink > 0 {
 		deadline := time.Now().Add(c.Shrink)
-		plan = Shrink(plan, func(candidate Plan) bool {
+		plan = shrink(plan, func(candidate Plan) bool {
 			return time.Now().Before(deadline) && ctx.Err() == nil && slices.Contains(classes(Execute(ctx, candidate, c.Binaries, dir)), findings[failure].Class)
 		})
 		err = errors.Join(err, save(plan, report, filepath.Join(kept, "shrunk")))
@@ -107,17 +107,17 @@ func (c Campaign) explore(ctx context.Context, plan Plan, dir string, t *tally) 
 	return err
 }
 
-func verdict(findings []Finding) string {
+func verdict(findings []finding) string {
 	switch {
 	case len(findings) == 0:
 		return "passed"
-	case slices.ContainsFunc(classes(findings), Class.fails):
+	case slices.ContainsFunc(classes(findings), class.fails):
 		return "FAILED"
 	}
 	return string(findings[0].Class)
 }
 
-func (c Campaign) keep(dir, kept string) error {
+func (c campaign) keep(dir, kept string) error {
 	err := emptyDir(kept)
 	if c.KeepDisks {
 		return errors.Join(err, copyTree(dir, kept))

@@ -66,7 +66,7 @@ func (r *run) command(timeout time.Duration, arguments ...string) result {
 }
 
 // repeated runs the command of a step, after a first attempt that is killed if the step says so.
-func (r *run) repeated(s Step, arguments ...string) result {
+func (r *run) repeated(s step, arguments ...string) result {
 	arguments = append(arguments, "--wait", (2 * sessionTimeout).String()) // for brokers that are starting
 	if s.Duration > 0 {
 		r.command(s.Duration, arguments...)
@@ -74,7 +74,7 @@ func (r *run) repeated(s Step, arguments ...string) result {
 	return r.command(commandTimeout, arguments...)
 }
 
-func (r *run) operate(s Step) error {
+func (r *run) operate(s step) error {
 	nodes := r.selected(s.Nodes)
 	if len(nodes) < len(s.Nodes) || len(r.serving()) == 0 && s.Action != Recover {
 		return nil
@@ -131,7 +131,7 @@ func (r *run) trimmed(topic string, index int32, offset int64) {
 var statedOffset = regexp.MustCompile(`offset (\d+)`)
 
 // electUnclean is the choice of an operator who does not wait for the other replicas. It excuses what the command states.
-func (r *run) electUnclean(s Step) {
+func (r *run) electUnclean(s step) {
 	r.acceptDisputes(r.status())
 	var elections []struct {
 		Topic     string
@@ -156,7 +156,7 @@ func (r *run) electUnclean(s Step) {
 }
 
 // drain must not succeed silently after it has copied corrupt batches.
-func (r *run) drain(n *node, s Step) {
+func (r *run) drain(n *node, s step) {
 	source := n.paths(s.Disk)[0]
 	corrupt := corruptOn(source)
 	maps.DeleteFunc(corrupt, func(m mark, _ bool) bool { return !n.spoiled[m] }) // a write that is under way looks corrupt too
@@ -169,7 +169,7 @@ func (r *run) drain(n *node, s Step) {
 	for _, target := range slices.DeleteFunc(n.paths(""), func(path string) bool { return path == source }) {
 		for m := range corruptOn(target) {
 			if corrupt[m] {
-				r.findings = append(r.findings, Finding{FalseSuccess, fmt.Sprintf("disk drain copied a corrupt batch of %v and did not say so", r.ledger.entries[m].partition)})
+				r.findings = append(r.findings, finding{falseSuccess, fmt.Sprintf("disk drain copied a corrupt batch of %v and did not say so", r.ledger.entries[m].partition)})
 				return
 			}
 		}
@@ -178,7 +178,7 @@ func (r *run) drain(n *node, s Step) {
 
 // recoverCluster follows the runbook for a lost quorum. Without a given survivor it takes the one that knows the most.
 // It leaves the nodes stopped.
-func (r *run) recoverCluster(s Step, survivor *node) {
+func (r *run) recoverCluster(s step, survivor *node) {
 	type report struct {
 		Term  uint64 `json:"last_term"`
 		Index uint64 `json:"last_index"`
@@ -228,7 +228,7 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 
 // previewRecovery makes the dry run of cluster recover, and accepts the older disks that its errors name. Outside
 // a step of the history all disks are mounted, so it also replaces the empty ones that they name.
-func (r *run) previewRecovery(n *node, s Step) result {
+func (r *run) previewRecovery(n *node, s step) result {
 	for left := len(n.paths("")); ; left-- {
 		c := r.query(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--dry-run", "--json")
 		words := string(c.output) + string(c.errors)

@@ -38,7 +38,7 @@ func (r *run) conclude() error {
 	o := operator{run: r, tried: map[string]int{}}
 	var previous string
 	seen := map[string]bool{} // brokers without a controller take turns with different statuses, which is no progress
-	var suspected []Finding
+	var suspected []finding
 	for unchanged, repeated := 0, 0; ; unchanged++ {
 		began := time.Now()
 		s := r.status()
@@ -73,7 +73,7 @@ func (r *run) conclude() error {
 			}
 			suspected = findings
 			if repeated < defectRounds {
-				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return slices.Contains([]Class{FalseHealth, Skipped, Warned, Retained}, f.Class) })
+				findings = slices.DeleteFunc(slices.Clone(findings), func(f finding) bool { return slices.Contains([]class{falseHealth, skipped, warned, retained}, f.Class) })
 			}
 			patience := lossRounds
 			if s.reports("tier-store-mismatch") { // status fails only once that has lasted
@@ -107,7 +107,7 @@ func digitless(text string) string {
 	}, text)
 }
 
-func classes(findings []Finding) (list []Class) {
+func classes(findings []finding) (list []class) {
 	for _, f := range findings {
 		list = append(list, f.Class)
 	}
@@ -118,9 +118,9 @@ func classes(findings []Finding) (list []Class) {
 func (r *run) giveUp(s status) {
 	findings := r.ledger.judge(r.inspect(s))
 	if r.ctx.Err() != nil {
-		findings = []Finding{{Inconclusive, r.ctx.Err().Error()}}
+		findings = []finding{{inconclusive, r.ctx.Err().Error()}}
 	}
-	r.findings = append(append(r.findings, findings...), Finding{Stuck, r.describe(s)})
+	r.findings = append(append(r.findings, findings...), finding{stuck, r.describe(s)})
 }
 
 // heal repairs the hardware and the configuration, and starts every node. Destroyed data stays destroyed.
@@ -136,7 +136,7 @@ func (r *run) heal() (err error) {
 		}
 	}
 	unmounted := r.filter(func(n *node) bool { return len(glob(n.dir, "*"+unmountedSuffix)) > 0 })
-	if !slices.ContainsFunc(r.plan.Steps, func(s Step) bool { return s.Live }) {
+	if !slices.ContainsFunc(r.plan.Steps, func(s step) bool { return s.Live }) {
 		r.halt(unmounted, (*node).kill)
 	}
 	return errors.Join(err, r.mountLive(unmounted, ""), r.start(r.members()))

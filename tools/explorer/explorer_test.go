@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
-func execute(t *testing.T, plan Plan) (findings []Finding, report string) {
+func execute(t *testing.T, plan Plan) (findings []finding, report string) {
 	dir := filepath.Join(ringlogtest.KeptOnFailure(t), "history")
 	findings = Execute(t.Context(), plan, Binaries{Current: ringlogtest.Binary(t)}, dir)
 	trace, _ := os.ReadFile(filepath.Join(dir, "trace.txt"))
@@ -37,9 +37,9 @@ func TestFixedSeeds(t *testing.T) {
 func TestCopiesOnRealDisks(t *testing.T) {
 	t.Parallel()
 	r := &run{ctx: t.Context(), binaries: Binaries{Current: ringlogtest.Binary(t)}, dir: filepath.Join(t.TempDir(), "history"), ledger: newLedger(), unread: map[partition]int64{}}
-	one, write := []int32{1}, Step{Action: Write, What: acksAll}
-	r.plan = Plan{Deployment: Deployment{Brokers: 1, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 1}}}
-	r.plan.Steps = []Step{{Action: CreateTopic, Topic: "topic1"}, write, {Action: Snapshot, Nodes: one, What: "old"}, write, {Action: Deny, What: "deny1"},
+	one, write := []int32{1}, step{Action: Write, What: acksAll}
+	r.plan = Plan{Deployment: deployment{Brokers: 1, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 1}}}
+	r.plan.Steps = []step{{Action: CreateTopic, Topic: "topic1"}, write, {Action: Snapshot, Nodes: one, What: "old"}, write, {Action: Deny, What: "deny1"},
 		{Action: Restore, Nodes: one, What: "old"}}
 	if err := r.execute(); err != nil || len(r.findings) > 0 {
 		t.Fatal(err, r.findings)
@@ -69,9 +69,9 @@ func ledgerOf(t *testing.T, plan Plan) *ledger {
 // A history without findings proves nothing if its clients did no work.
 func TestQueueAndMirrorDoTheirWork(t *testing.T) {
 	t.Parallel()
-	l := ledgerOf(t, Plan{Deployment: Deployment{Brokers: 1, Disks: 1, Shards: 1},
+	l := ledgerOf(t, Plan{Deployment: deployment{Brokers: 1, Disks: 1, Shards: 1},
 		Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 1}, {Name: "topic2", Partitions: 1, Factor: 1, Mirrored: true}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: WriteSource, Topic: "topic2"}, {Action: Mirror, Topic: "topic2"},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: WriteSource, Topic: "topic2"}, {Action: Mirror, Topic: "topic2"},
 			{Action: Write, What: aborted}, {Action: Write, What: transaction}, {Action: TakeJobs, Pick: 1}}})
 	for m, e := range l.entries {
 		if e.topic == "topic1" && e.committed != e.accepted || e.atSource && l.promoted("topic2") && !e.acknowledged {
@@ -82,9 +82,9 @@ func TestQueueAndMirrorDoTheirWork(t *testing.T) {
 
 func TestRecoveredNodeJoinsAMajorityFromBeforeTheRecovery(t *testing.T) {
 	t.Parallel()
-	all, majority, write := []int32{1, 2, 3}, []int32{2, 3}, Step{Action: Write, What: acksAll}
-	ledgerOf(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 3}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, write, {Action: Snapshot, Nodes: majority, What: "old"}, write,
+	all, majority, write := []int32{1, 2, 3}, []int32{2, 3}, step{Action: Write, What: acksAll}
+	ledgerOf(t, Plan{Deployment: deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 3}},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, write, {Action: Snapshot, Nodes: majority, What: "old"}, write,
 			{Action: Stop, Nodes: all}, {Action: Recover}, {Action: Start, Nodes: all}, {Action: Settle}, write,
 			{Action: Stop, Nodes: all}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}, write}})
 }
@@ -106,9 +106,9 @@ func TestStandaloneBrokerRunsWithoutPeers(t *testing.T) {
 func TestSplitClusterIsReportedAndJoinedAgain(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
-	majority, write := []int32{1, 2}, Step{Action: Write, What: acksAll}
-	ledgerOf(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 3}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, write, {Action: Snapshot, Nodes: majority, What: "old"}, write,
+	majority, write := []int32{1, 2}, step{Action: Write, What: acksAll}
+	ledgerOf(t, Plan{Deployment: deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 3}},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, write, {Action: Snapshot, Nodes: majority, What: "old"}, write,
 			{Action: Kill, Nodes: majority}, {Action: Recover}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}, write}})
 }
 
@@ -116,8 +116,8 @@ func TestSplitClusterIsReportedAndJoinedAgain(t *testing.T) {
 func TestCorruptMetadataCostsNoLog(t *testing.T) {
 	t.Parallel()
 	two := []int32{2}
-	l := ledgerOf(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 1}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: two}, {Action: Flip, What: metadataFile, Nodes: two}}})
+	l := ledgerOf(t, Plan{Deployment: deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 1}},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: two}, {Action: Flip, What: metadataFile, Nodes: two}}})
 	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.topic == "topic1" && e.excused }); i >= 0 {
 		t.Errorf("the operator destroyed %+v", l.entries[i])
 	}

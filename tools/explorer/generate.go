@@ -36,52 +36,52 @@ const eventsMin, eventsMax = 3, 8
 // production is one rule of the grammar: a kind of event, where it applies, and the steps that it expands to.
 type production struct {
 	weight  int
-	applies func(Deployment) bool
+	applies func(deployment) bool
 	expand  func(*generator)
 }
 
-func anywhere(Deployment) bool       { return true }
-func twoDisks(d Deployment) bool     { return d.Disks > 1 }
-func manyBrokers(d Deployment) bool  { return d.Brokers > 1 }
-func spareBroker(d Deployment) bool  { return d.Brokers > 3 }
-func mixedRelease(d Deployment) bool { return len(d.Previous) > 0 }
+func anywhere(deployment) bool       { return true }
+func twoDisks(d deployment) bool     { return d.Disks > 1 }
+func manyBrokers(d deployment) bool  { return d.Brokers > 1 }
+func spareBroker(d deployment) bool  { return d.Brokers > 3 }
+func mixedRelease(d deployment) bool { return len(d.Previous) > 0 }
 
 // oneRelease is for the events that the previous release is known to mishandle.
-func oneRelease(d Deployment) bool  { return !mixedRelease(d) }
-func twoNewDisks(d Deployment) bool { return twoDisks(d) && oneRelease(d) }
+func oneRelease(d deployment) bool  { return !mixedRelease(d) }
+func twoNewDisks(d deployment) bool { return twoDisks(d) && oneRelease(d) }
 
 var grammar = []production{
 	{10, anywhere, func(g *generator) { g.halt(Kill, g.targets()) }},
 	{6, anywhere, func(g *generator) { g.halt(Stop, g.targets()) }},
-	{4, Deployment.clustered, func(g *generator) { g.impair(Freeze) }},
+	{4, deployment.clustered, func(g *generator) { g.impair(Freeze) }},
 	{3, manyBrokers, func(g *generator) { g.impair(Slow) }},
 	{7, oneRelease, (*generator).clock},
 	{4, oneRelease, (*generator).setting},
 	{26, oneRelease, (*generator).restore},
-	{5, oneRelease, func(g *generator) { g.offline(Step{Action: Wipe, Nodes: g.targets(), Disk: g.disk()}) }},
-	{2, oneRelease, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.targets(), Disk: g.disk()}) }},
-	{26, twoNewDisks, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.broker(), Disk: g.otherDisk()}) }},
-	{2, twoDisks, func(g *generator) { g.offline(Step{Action: Swap, Nodes: g.broker()}) }},
+	{5, oneRelease, func(g *generator) { g.offline(step{Action: Wipe, Nodes: g.targets(), Disk: g.disk()}) }},
+	{2, oneRelease, func(g *generator) { g.offline(step{Action: Unmount, Nodes: g.targets(), Disk: g.disk()}) }},
+	{26, twoNewDisks, func(g *generator) { g.offline(step{Action: Unmount, Nodes: g.broker(), Disk: g.otherDisk()}) }},
+	{2, twoDisks, func(g *generator) { g.offline(step{Action: Swap, Nodes: g.broker()}) }},
 	{7, oneRelease, func(g *generator) {
 		g.damage(Remove, oldestSegment, oldestSegment, oldestSegment, newestSegment, indexFile, manifestFile, logDirectory, checkpoint, journalFile, metadataFile)
 	}},
 	{10, oneRelease, func(g *generator) {
 		g.damage(Flip, oldestSegment, oldestSegment, oldestSegment, newestSegment, newestSegment, indexFile, manifestFile, checkpoint)
 	}},
-	{5, Deployment.clustered, (*generator).cut},
-	{3, manyBrokers, func(g *generator) { g.command(Step{Action: Elect}) }},
-	{2, manyBrokers, func(g *generator) { g.command(Step{Action: ElectUnclean, Topic: g.topic()}) }},
+	{5, deployment.clustered, (*generator).cut},
+	{3, manyBrokers, func(g *generator) { g.command(step{Action: Elect}) }},
+	{2, manyBrokers, func(g *generator) { g.command(step{Action: ElectUnclean, Topic: g.topic()}) }},
 	{26, twoDisks, (*generator).drain},
 	{10, twoDisks, func(g *generator) {
-		g.command(Step{Action: Move, Nodes: g.broker(), Disk: g.otherDisk(), Topic: g.topic()})
+		g.command(step{Action: Move, Nodes: g.broker(), Disk: g.otherDisk(), Topic: g.topic()})
 	}},
-	{3, manyBrokers, func(g *generator) { g.add(Step{Action: Reassign, Topic: g.topic(), Pick: g.IntN(8)}) }},
-	{1, manyBrokers, func(g *generator) { g.command(Step{Action: Balance}) }},
-	{8, spareBroker, func(g *generator) { g.command(Step{Action: Decommission, Nodes: g.broker()}) }},
-	{2, Deployment.clustered, (*generator).recover},
-	{1, anywhere, func(g *generator) { g.command(Step{Action: Trim, Topic: g.topic(), Pick: g.IntN(8)}) }},
-	{3, func(d Deployment) bool { return manyBrokers(d) && oneRelease(d) }, func(g *generator) { g.createTopic(bulkPartitions); g.write() }},
-	{25, mixedRelease, func(g *generator) { g.offline(Step{Action: Upgrade, Nodes: g.targets()}) }},
+	{3, manyBrokers, func(g *generator) { g.add(step{Action: Reassign, Topic: g.topic(), Pick: g.IntN(8)}) }},
+	{1, manyBrokers, func(g *generator) { g.command(step{Action: Balance}) }},
+	{8, spareBroker, func(g *generator) { g.command(step{Action: Decommission, Nodes: g.broker()}) }},
+	{2, deployment.clustered, (*generator).recover},
+	{1, anywhere, func(g *generator) { g.command(step{Action: Trim, Topic: g.topic(), Pick: g.IntN(8)}) }},
+	{3, func(d deployment) bool { return manyBrokers(d) && oneRelease(d) }, func(g *generator) { g.createTopic(bulkPartitions); g.write() }},
+	{25, mixedRelease, func(g *generator) { g.offline(step{Action: Upgrade, Nodes: g.targets()}) }},
 	{15, mixedRelease, (*generator).finalize},
 }
 
@@ -101,7 +101,7 @@ type generator struct {
 	commits, changes                             bool
 
 	down          []int32
-	undo          []Step // what ends the faults that are in effect
+	undo          []step // what ends the faults that are in effect
 	granted       []string
 	names, drains int
 }
@@ -147,7 +147,7 @@ func oneOf[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choi
 
 func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
 
-func (g *generator) add(s Step) { g.plan.Steps = append(g.plan.Steps, s) }
+func (g *generator) add(s step) { g.plan.Steps = append(g.plan.Steps, s) }
 
 func (g *generator) name(prefix string) string {
 	g.names++
@@ -162,7 +162,7 @@ func (g *generator) subset(ids []int32) []int32 {
 }
 
 func (g *generator) deploy(mixed bool) {
-	d := Deployment{Brokers: oneOf(g, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5), Disks: 1, Shards: oneOf(g, 1, 1, 1, 1, 1, 1, 1, 2, 2, 8), NoJournal: g.chance(20), Rebalance: g.chance(40)}
+	d := deployment{Brokers: oneOf(g, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5), Disks: 1, Shards: oneOf(g, 1, 1, 1, 1, 1, 1, 1, 2, 2, 8), NoJournal: g.chance(20), Rebalance: g.chance(40)}
 	if d.Brokers > 1 && g.chance(45) {
 		d.Controllers = oneOf(g, 1, 1, 3)
 	}
@@ -253,7 +253,7 @@ func (g *generator) createTopic(partitions int32) {
 		t.Tiered, t.Rolling = true, true
 	}
 	g.plan.Topics = append(g.plan.Topics, t)
-	g.add(Step{Action: CreateTopic, Topic: t.Name})
+	g.add(step{Action: CreateTopic, Topic: t.Name})
 }
 
 // write lets one of the history's producers write, or all of them.
@@ -261,7 +261,7 @@ func (g *generator) write() {
 	one, all := oneOf(g, g.writes...), len(g.down) > 0 || g.chance(20)
 	for _, mode := range g.writes {
 		if all || mode == one {
-			g.add(Step{Action: Write, What: mode})
+			g.add(step{Action: Write, What: mode})
 		}
 	}
 }
@@ -273,10 +273,10 @@ func (g *generator) work() {
 	}
 	g.write()
 	if g.commits && g.chance(60) {
-		g.add(Step{Action: Commit})
+		g.add(step{Action: Commit})
 	}
 	if !g.chance(g.hasty) {
-		g.add(Step{Action: Read})
+		g.add(step{Action: Read})
 	}
 }
 
@@ -285,15 +285,15 @@ func (g *generator) change() {
 	case draw < 3:
 		g.createTopic(1)
 	case draw < 4 && len(g.plan.Topics) > 1:
-		g.add(Step{Action: DeleteTopic, Topic: oneOf(g, g.plan.Topics[1:]...).Name})
+		g.add(step{Action: DeleteTopic, Topic: oneOf(g, g.plan.Topics[1:]...).Name})
 	case draw < 6:
-		g.add(Step{Action: Deny, What: g.name(denyPrefix)})
+		g.add(step{Action: Deny, What: g.name(denyPrefix)})
 	case len(g.granted) > 0:
-		g.add(Step{Action: Revoke, What: g.granted[0]})
+		g.add(step{Action: Revoke, What: g.granted[0]})
 		g.granted = g.granted[1:]
 	default:
 		g.granted = append(g.granted, g.name(oneOf(g, userPrefix, allowPrefix)))
-		g.add(Step{Action: Grant, What: g.granted[0]})
+		g.add(step{Action: Grant, What: g.granted[0]})
 	}
 }
 
@@ -301,16 +301,16 @@ func (g *generator) change() {
 func (g *generator) interlude() {
 	if g.chance(g.hasty) {
 		if g.chance(40) {
-			g.add(Step{Action: Wait, Duration: time.Duration(1+g.IntN(30)) * 10 * time.Millisecond})
+			g.add(step{Action: Wait, Duration: time.Duration(1+g.IntN(30)) * 10 * time.Millisecond})
 		}
 		return
 	}
 	if !slices.ContainsFunc(g.plan.Deployment.brokers(), func(id int32) bool { return !slices.Contains(g.down, id) }) {
 		return
 	}
-	g.add(Step{Action: Settle})
+	g.add(step{Action: Settle})
 	if g.chance(4) { // long enough for a checkpoint
-		g.add(Step{Action: Wait, Duration: 6 * time.Second})
+		g.add(step{Action: Wait, Duration: 6 * time.Second})
 	}
 	if g.chance(80) || len(g.down) > 0 {
 		g.work()
@@ -319,13 +319,13 @@ func (g *generator) interlude() {
 
 func (g *generator) halt(how Action, nodes []int32) {
 	if nodes = without(nodes, g.down); len(nodes) > 0 {
-		g.add(Step{Action: how, Nodes: nodes})
+		g.add(step{Action: how, Nodes: nodes})
 		g.down = append(g.down, nodes...)
 	}
 }
 
 func (g *generator) start(nodes []int32) {
-	g.add(Step{Action: Start, Nodes: nodes})
+	g.add(step{Action: Start, Nodes: nodes})
 	g.down = without(g.down, nodes)
 }
 
@@ -333,7 +333,7 @@ func (g *generator) startAll() {
 	if len(g.down) > 0 {
 		g.start(slices.Clone(g.down))
 	}
-	g.add(Step{Action: Settle})
+	g.add(step{Action: Settle})
 }
 
 func without(ids, excluded []int32) []int32 {
@@ -355,7 +355,7 @@ func (g *generator) relieve() {
 }
 
 // offline adds a step that needs its nodes stopped. The outage may take other nodes down too, which return later.
-func (g *generator) offline(s Step) {
+func (g *generator) offline(s step) {
 	how := oneOf(g, Kill, Kill, Stop)
 	if d := g.plan.Deployment; g.chance(g.outages) {
 		g.halt(how, oneOf(g, d.brokers(), d.brokers(), d.nodes()))
@@ -363,7 +363,7 @@ func (g *generator) offline(s Step) {
 	g.halt(how, s.Nodes)
 	g.add(s)
 	if s.Action == Unmount {
-		g.undo = append(g.undo, Step{Action: Mount, Nodes: s.Nodes, Disk: s.Disk})
+		g.undo = append(g.undo, step{Action: Mount, Nodes: s.Nodes, Disk: s.Disk})
 	}
 	if g.chance(60) {
 		g.start(s.Nodes)
@@ -372,13 +372,13 @@ func (g *generator) offline(s Step) {
 
 func (g *generator) impair(how Action) {
 	nodes := oneOf(g, g.broker(), g.targets())
-	g.add(Step{Action: how, Nodes: nodes})
-	g.undo = append(g.undo, Step{Action: Thaw, Nodes: nodes})
+	g.add(step{Action: how, Nodes: nodes})
+	g.undo = append(g.undo, step{Action: Thaw, Nodes: nodes})
 }
 
 func (g *generator) clock() {
 	const day = 24 * time.Hour
-	s := Step{Action: Clock, Nodes: oneOf(g, g.broker(), g.broker(), g.targets()), Duration: oneOf(g, 8*day, 8*day, 400*day, -8*day, 2*time.Hour)}
+	s := step{Action: Clock, Nodes: oneOf(g, g.broker(), g.broker(), g.targets()), Duration: oneOf(g, 8*day, 8*day, 400*day, -8*day, 2*time.Hour)}
 	if g.chance(50) {
 		g.offline(s)
 	} else {
@@ -387,13 +387,13 @@ func (g *generator) clock() {
 }
 
 func (g *generator) setting() {
-	g.offline(Step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "log.retention.ms=1", "log.retention.ms=1", "log.retention.bytes=1", "shards=4",
+	g.offline(step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "log.retention.ms=1", "log.retention.ms=1", "log.retention.bytes=1", "shards=4",
 		"ringlog.journal.bytes=0", "log.flush.interval.messages=1000", "min.insync.replicas=1", fullDisk)})
 }
 
 // restore also inserts the snapshot, at any point before the latest write.
 func (g *generator) restore() {
-	s := Step{Action: Snapshot, Nodes: g.targets(), Disk: g.disk(), What: g.name("snapshot")}
+	s := step{Action: Snapshot, Nodes: g.targets(), Disk: g.disk(), What: g.name("snapshot")}
 	latest := len(g.plan.Steps) - 1
 	for g.plan.Steps[latest].Action != Write {
 		latest--
@@ -404,7 +404,7 @@ func (g *generator) restore() {
 }
 
 func (g *generator) damage(how Action, files ...string) {
-	s := Step{Action: how, Nodes: g.targets(), What: oneOf(g, files...), Topic: g.topic(), Pick: g.IntN(8), Whole: g.chance(50)}
+	s := step{Action: how, Nodes: g.targets(), What: oneOf(g, files...), Topic: g.topic(), Pick: g.IntN(8), Whole: g.chance(50)}
 	if how == Flip && g.chance(50) {
 		g.add(s)
 	} else {
@@ -423,12 +423,12 @@ func (g *generator) cut() {
 	if len(to) == 0 {
 		to = others
 	}
-	g.add(Step{Action: Cut, Nodes: nodes, To: to, What: oneOf(g, bothWays, bothWays, outbound, inbound)})
-	g.undo = append(g.undo, Step{Action: Reconnect})
+	g.add(step{Action: Cut, Nodes: nodes, To: to, What: oneOf(g, bothWays, bothWays, outbound, inbound)})
+	g.undo = append(g.undo, step{Action: Reconnect})
 }
 
 // command usually waits for the nodes, because few commands get far without them.
-func (g *generator) command(s Step) {
+func (g *generator) command(s step) {
 	if len(g.down) > 0 && s.Action != Recover && s.Action != ElectUnclean && s.Action != Decommission && g.chance(70) {
 		g.startAll()
 	}
@@ -440,20 +440,20 @@ func (g *generator) command(s Step) {
 
 // drain usually turns to the disk that the previous one filled.
 func (g *generator) drain() {
-	g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.diskNear((g.suspectDisk + g.drains) % 2)})
+	g.command(step{Action: Drain, Nodes: g.broker(), Disk: g.diskNear((g.suspectDisk + g.drains) % 2)})
 	g.drains++
 }
 
 func (g *generator) recover() {
 	g.halt(oneOf(g, Kill, Stop), g.plan.Deployment.nodes())
-	g.command(Step{Action: Recover})
+	g.command(step{Action: Recover})
 	g.start(g.plan.Deployment.nodes())
 }
 
 func (g *generator) finalize() {
 	if g.chance(70) {
-		g.offline(Step{Action: Upgrade, Nodes: g.plan.Deployment.Previous, What: forwardOnly})
-		g.add(Step{Action: Settle})
+		g.offline(step{Action: Upgrade, Nodes: g.plan.Deployment.Previous, What: forwardOnly})
+		g.add(step{Action: Settle})
 	}
-	g.command(Step{Action: Finalize})
+	g.command(step{Action: Finalize})
 }

@@ -68,7 +68,7 @@ func TestExtensionsKeepTheOtherSteps(t *testing.T) {
 
 func TestShrinkKeepsWhatFails(t *testing.T) {
 	fails := func(p Plan) bool {
-		return p.has(Write) && slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Action == Kill && slices.Contains(s.Nodes, 2) })
+		return p.has(Write) && slices.ContainsFunc(p.Steps, func(s step) bool { return s.Action == Kill && slices.Contains(s.Nodes, 2) })
 	}
 	shrunk := 0
 	for seed := range uint64(50) {
@@ -77,7 +77,7 @@ func TestShrinkKeepsWhatFails(t *testing.T) {
 			continue
 		}
 		shrunk++
-		small := Shrink(plan, fails)
+		small := shrink(plan, fails)
 		if !fails(small) || len(small.Steps) != 2 || len(small.Steps[0].Nodes)+len(small.Steps[1].Nodes) != 1 {
 			t.Errorf("shrunk to\n%v", small)
 		}

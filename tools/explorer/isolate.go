@@ -12,7 +12,7 @@ const isolationProbes = 6
 
 // isolate cuts one broker off from the other brokers, but not from dedicated controllers. If that is the only fault,
 // every partition with three replicas must go on taking acks=all writes.
-func (r *run) isolate(s Step) error {
+func (r *run) isolate(s step) error {
 	impaired := slices.ContainsFunc(r.members(), func(n *node) bool {
 		return !n.Running() || n.frozen || n.endSlow != nil || n.previous || len(n.settings) > 0 || len(glob(n.dir, "*"+unmountedSuffix)) > 0
 	})
@@ -35,7 +35,7 @@ func (r *run) isolate(s Step) error {
 			_ = devcluster.Sleep(r.ctx, sessionTimeout) // the caller checks the context
 		}
 		if err != nil && r.ctx.Err() == nil {
-			r.findings = append(r.findings, Finding{Stalled, fmt.Sprintf("%v rejects acks=all while broker %d is cut off: %s", p, s.Nodes[0], oneLine(err.Error()))})
+			r.findings = append(r.findings, finding{stalled, fmt.Sprintf("%v rejects acks=all while broker %d is cut off: %s", p, s.Nodes[0], oneLine(err.Error()))})
 			break
 		}
 	}

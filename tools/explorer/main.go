@@ -21,7 +21,7 @@ import (
 )
 
 func main() {
-	c := Campaign{Output: os.Stdout}
+	c := campaign{Output: os.Stdout}
 	flag.StringVar(&c.Binaries.Current, "binary", "bin/ringlog", "the `program` under test")
 	flag.StringVar(&c.Binaries.Previous, "previous", "", "the `program` of the previous release, for histories with mixed releases")
 	flag.IntVar(&c.Parallel, "parallel", 6, "histories that run at the same time, at most 16")
@@ -41,7 +41,7 @@ func main() {
 	}
 	generate := Generate
 	if *routine {
-		generate = GenerateRoutine
+		generate = generateRoutine
 	}
 	plans, err := plansOf(generate, *first, *count, c.Binaries.Previous != "", *replay, flag.Args())
 	if err == nil && *show {
@@ -82,7 +82,7 @@ func plansOf(generate func(uint64, bool) Plan, first uint64, count int, mixed bo
 	return plans, nil
 }
 
-func explore(c Campaign, plans []Plan) (err error) {
+func explore(c campaign, plans []Plan) (err error) {
 	if c.Parallel < 1 || c.Parallel > 16 {
 		return errors.New("-parallel must be between 1 and 16")
 	}

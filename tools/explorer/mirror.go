@@ -57,7 +57,7 @@ func (r *run) writeSource(t Topic) error {
 }
 
 // promote makes the cluster owe every record of the source, if the command succeeds.
-func (r *run) promote(s Step, patience time.Duration) {
+func (r *run) promote(s step, patience time.Duration) {
 	first := !r.source.attempted
 	r.source.attempted = true
 	arguments := []string{"mirror", "promote", s.Topic, "--give-up-after", patience.String()}
@@ -79,7 +79,7 @@ func (o *operator) finishMirror(s status) bool {
 	case !o.plan.has(Mirror):
 		return false
 	case s.Healthy && !o.ledger.promoted(t.Name) && o.may(1, "promote the mirror"):
-		o.promote(Step{Action: Promote, Topic: t.Name}, checkTimeout)
+		o.promote(step{Action: Promote, Topic: t.Name}, checkTimeout)
 	case !s.Healthy && s.reports("mirror-failing") && o.may(1, "fail the mirror over"):
 		o.source.attempted = true
 		o.command(remedyTimeout, "mirror", "failover", t.Name, "--give-up-after", checkTimeout.String())

@@ -109,7 +109,7 @@ func (o *operator) keepOneCluster(named []*node) error {
 		return o.changeDisks(named, "", wipe)
 	}
 	err := o.changeDisks(serving, "", wipe)
-	o.recoverCluster(Step{}, nil)
+	o.recoverCluster(step{}, nil)
 	return err
 }
 
@@ -141,7 +141,7 @@ func (o *operator) resolveConflict(s status) bool {
 		for _, n := range o.selected([]int32{*p.Broker}) {
 			if p.Kind == "metadata-conflict" && !o.plan.Discard && o.may(1, "keep the newer metadata") {
 				named := o.filter(func(n *node) bool { return strings.Contains(p.Fixes[0].String(), "recover --data-dir "+n.dir+"/") })
-				o.recoverCluster(Step{}, append(named, n)[0])
+				o.recoverCluster(step{}, append(named, n)[0])
 				return true
 			}
 			if o.may(2, "discard the metadata of node %d", n.ID) {
@@ -342,7 +342,7 @@ func (o *operator) lastResort(s status) (bool, error) {
 	}
 	noQuorum := len(s.Brokers) == 0 || slices.Contains(s.Problems, "no controller")
 	if noQuorum && o.may(1, "recover the cluster, with %d nodes emptied", o.emptied) {
-		o.recoverCluster(Step{}, nil)
+		o.recoverCluster(step{}, nil)
 		o.forgetRestarts()
 		return true, nil
 	}

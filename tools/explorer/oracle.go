@@ -46,35 +46,35 @@ import (
 	"strings"
 )
 
-// Class is the stable name of a kind of finding.
-type Class string
+// class is the stable name of a kind of finding.
+type class string
 
 // The classes. All but the last fail a run.
 const (
-	Lost         Class = "lost"          // an acknowledged record, offset or change is gone without an excuse
-	Diverged     Class = "diverged"      // one offset had two committed records, and nothing reported it
-	Admitted     Class = "admitted"      // a deleted user or Allow ACL is back, or a Deny ACL is gone
-	Exposed      Class = "exposed"       // a read-committed consumer got a record of a transaction that was never committed
-	Skipped      Class = "skipped"       // the queue does not deliver or count a job that no worker has accepted
-	FalseHealth  Class = "false-health"  // status succeeds, but something is unreadable, unwritable or under-replicated
-	FalseSuccess Class = "false-success" // a command succeeded without doing what it says
-	Crashed      Class = "crashed"       // a node panicked
-	Stalled      Class = "stalled"       // one broker is cut off, and a partition with three replicas rejects acks=all
-	Stuck        Class = "stuck"         // status fails, and no remedy helps
-	Warned       Class = "warned"        // a routine history ends with a warning that the fault model does not list
-	Retained     Class = "retained"      // a routine history ends with deleted records
-	Inconclusive Class = "inconclusive"  // the explorer could not finish the history
+	Lost         class = "lost"          // an acknowledged record, offset or change is gone without an excuse
+	diverged     class = "diverged"      // one offset had two committed records, and nothing reported it
+	admitted     class = "admitted"      // a deleted user or Allow ACL is back, or a Deny ACL is gone
+	exposed      class = "exposed"       // a read-committed consumer got a record of a transaction that was never committed
+	skipped      class = "skipped"       // the queue does not deliver or count a job that no worker has accepted
+	falseHealth  class = "false-health"  // status succeeds, but something is unreadable, unwritable or under-replicated
+	falseSuccess class = "false-success" // a command succeeded without doing what it says
+	crashed      class = "crashed"       // a node panicked
+	stalled      class = "stalled"       // one broker is cut off, and a partition with three replicas rejects acks=all
+	stuck        class = "stuck"         // status fails, and no remedy helps
+	warned       class = "warned"        // a routine history ends with a warning that the fault model does not list
+	retained     class = "retained"      // a routine history ends with deleted records
+	inconclusive class = "inconclusive"  // the explorer could not finish the history
 )
 
-func (c Class) fails() bool { return c != Inconclusive }
+func (c class) fails() bool { return c != inconclusive }
 
-// Finding is a violation of the oracle.
-type Finding struct {
-	Class  Class
+// finding is a violation of the oracle.
+type finding struct {
+	Class  class
 	Detail string
 }
 
-func (f Finding) String() string { return string(f.Class) + ": " + f.Detail }
+func (f finding) String() string { return string(f.Class) + ": " + f.Detail }
 
 // mark identifies a record, an offset commit or a metadata change. Its text is stored with what it identifies.
 type mark int
@@ -285,11 +285,11 @@ type ending struct {
 const detailsMax = 12
 
 // judge returns at most one finding of each class.
-func (l *ledger) judge(end ending) []Finding {
+func (l *ledger) judge(end ending) []finding {
 	for at, m := range end.served {
 		l.commit(m, at.offset)
 	}
-	details := map[Class][]string{Diverged: l.divergences()}
+	details := map[class][]string{diverged: l.divergences()}
 	missing, tombstones := map[partition][]int64{}, map[partition]int{}
 	for i, e := range l.entries {
 		m := mark(i)
@@ -301,7 +301,7 @@ func (l *ledger) judge(end ending) []Finding {
 		case e.partition == metadataLog:
 			class := Lost
 			if grantsAccess(e.key) == e.deletes && !strings.HasPrefix(e.key, "topic") {
-				class = Admitted
+				class = admitted
 			}
 			details[class] = append(details[class], fmt.Sprintf("the %s of %s is undone", map[bool]string{false: "creation", true: "deletion"}[e.deletes], e.key))
 		case e.partition == offsetsLog:
@@ -320,18 +320,18 @@ func (l *ledger) judge(end ending) []Finding {
 		details[Lost] = append(details[Lost], detail)
 	}
 	if end.healthy {
-		details[FalseHealth] = slices.Clone(end.defects)
-		details[Skipped] = append(l.unfinished(end), l.understated...)
+		details[falseHealth] = slices.Clone(end.defects)
+		details[skipped] = append(l.unfinished(end), l.understated...)
 	}
 	l.isolation(end, details)
 	return summarize(details)
 }
 
-func summarize(details map[Class][]string) (findings []Finding) {
+func summarize(details map[class][]string) (findings []finding) {
 	for _, class := range slices.Sorted(maps.Keys(details)) {
 		if len(details[class]) > 0 {
 			slices.Sort(details[class])
-			findings = append(findings, Finding{class, strings.Join(details[class][:min(len(details[class]), detailsMax)], "; ")})
+			findings = append(findings, finding{class, strings.Join(details[class][:min(len(details[class]), detailsMax)], "; ")})
 		}
 	}
 	return findings

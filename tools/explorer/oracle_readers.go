@@ -40,10 +40,10 @@ func (l *ledger) undecided(e entry) bool {
 }
 
 // isolation adds what is wrong with the view of read-committed consumers.
-func (l *ledger) isolation(end ending, details map[Class][]string) {
+func (l *ledger) isolation(end ending, details map[class][]string) {
 	for at, m := range l.exposed {
 		if e := l.entries[m]; !l.undecided(e) {
-			details[Exposed] = append(details[Exposed], fmt.Sprintf("%v at offset %d", at.partition, at.offset))
+			details[exposed] = append(details[exposed], fmt.Sprintf("%v at offset %d", at.partition, at.offset))
 		}
 	}
 	blocked := map[partition]bool{}
@@ -59,7 +59,7 @@ func (l *ledger) isolation(end ending, details map[Class][]string) {
 	}
 	for p := range blocked {
 		if end.healthy {
-			details[FalseHealth] = append(details[FalseHealth], fmt.Sprintf("%v blocks read-committed consumers at offset %d", p, end.stable[p]))
+			details[falseHealth] = append(details[falseHealth], fmt.Sprintf("%v blocks read-committed consumers at offset %d", p, end.stable[p]))
 		}
 	}
 }

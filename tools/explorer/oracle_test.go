@@ -91,9 +91,9 @@ func (s *scene) sourceRecord() mark {
 func (s *scene) cutOver(first bool) { s.promote(orders.topic, first, func(partition) int { return 3 }) }
 
 func TestOracle(t *testing.T) {
-	lost, fine := []Class{Lost}, []Class(nil)
+	lost, fine := []class{Lost}, []class(nil)
 	for name, c := range map[string]struct {
-		want    []Class
+		want    []class
 		history func(*scene)
 	}{
 		"served":                   {fine, func(s *scene) { s.serve(s.write(0, true)) }},
@@ -229,7 +229,7 @@ func TestOracle(t *testing.T) {
 			divergent := s.write(0, true)
 			s.entries[divergent].salvaged, s.reported[orders] = true, true
 		}},
-		"offset reused": {[]Class{Diverged, Lost}, func(s *scene) { s.write(0, true); s.serve(s.write(0, false)) }},
+		"offset reused": {[]class{diverged, Lost}, func(s *scene) { s.write(0, true); s.serve(s.write(0, false)) }},
 		"offset of a compacted tombstone reused": {fine, func(s *scene) {
 			s.keyed(0, true)
 			s.noteCompacted(nil)
@@ -249,7 +249,7 @@ func TestOracle(t *testing.T) {
 		"on disk while status fails":    {fine, func(s *scene) { s.end.stored[s.write(0, true)], s.end.healthy = true, false }},
 		"on disk while status succeeds": {lost, func(s *scene) { s.end.stored[s.write(0, true)] = true }},
 		"on no disk while status fails": {lost, func(s *scene) { s.write(0, true); s.end.healthy = false }},
-		"unreadable while status succeeds": {[]Class{FalseHealth}, func(s *scene) {
+		"unreadable while status succeeds": {[]class{falseHealth}, func(s *scene) {
 			s.end.stored[s.write(0, true)], s.end.hidden[orders], s.end.defects = true, true, []string{"unreadable"}
 		}},
 		"in a reported remote object of an offline partition": {fine, func(s *scene) {
@@ -265,13 +265,13 @@ func TestOracle(t *testing.T) {
 		"committed":                   {fine, func(s *scene) { s.inTransaction(true, true, 2) }},
 		"committed, hidden":           {lost, func(s *scene) { s.inTransaction(true, false, 2) }},
 		"aborted":                     {fine, func(s *scene) { s.inTransaction(false, false, 2) }},
-		"aborted, visible":            {[]Class{Exposed}, func(s *scene) { s.inTransaction(false, true, 2) }},
-		"aborted, one marker left":    {[]Class{Exposed}, func(s *scene) { s.inTransaction(false, true, 2); s.damage(1, 2) }},
+		"aborted, visible":            {[]class{exposed}, func(s *scene) { s.inTransaction(false, true, 2) }},
+		"aborted, one marker left":    {[]class{exposed}, func(s *scene) { s.inTransaction(false, true, 2); s.damage(1, 2) }},
 		"aborted, markers destroyed":  {fine, func(s *scene) { s.inTransaction(false, true, 2); s.damage(1, 2, 3) }},
-		"aborted after the faults":    {[]Class{Exposed}, func(s *scene) { s.damage(1, 2, 3); s.inTransaction(false, true, 2) }},
-		"hanging":                     {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0) }},
-		"hanging after a stated loss": {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
-		"hanging after a report":      {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
+		"aborted after the faults":    {[]class{exposed}, func(s *scene) { s.damage(1, 2, 3); s.inTransaction(false, true, 2) }},
+		"hanging":                     {[]class{falseHealth}, func(s *scene) { s.inTransaction(true, false, 0) }},
+		"hanging after a stated loss": {[]class{falseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
+		"hanging after a report":      {[]class{falseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
 
 		"marker lost":                      {lost, func(s *scene) { s.loseMarker() }},
 		"marker lost below level 3":        {fine, func(s *scene) { s.loseMarker(); s.end.abortsWithoutCopy = true }},
@@ -288,13 +288,13 @@ func TestOracle(t *testing.T) {
 
 		"job accepted":       {fine, func(s *scene) { m := s.job(); s.deliver(m, 0, true); s.deliver(m, 0, false) }},
 		"job before a reset": {fine, func(s *scene) { s.job(); s.passJobs(orders.topic) }},
-		"job after a reset":  {[]Class{Skipped}, func(s *scene) { s.passJobs(orders.topic); s.job() }},
+		"job after a reset":  {[]class{skipped}, func(s *scene) { s.passJobs(orders.topic); s.job() }},
 		"job in the lag": {fine, func(s *scene) {
 			m := s.job()
 			s.checkLags(s.end, map[partition]int64{orders: 1})
 			s.deliver(m, 0, true)
 		}},
-		"job not in the lag": {[]Class{Skipped}, func(s *scene) {
+		"job not in the lag": {[]class{skipped}, func(s *scene) {
 			m := s.job()
 			s.checkLags(s.end, map[partition]int64{orders: 0})
 			s.deliver(m, 0, true)
@@ -306,9 +306,9 @@ func TestOracle(t *testing.T) {
 			s.serve(later)
 			s.deliver(later, 1, true)
 		}},
-		"last job of its key":     {[]Class{Skipped}, func(s *scene) { s.end.queue = orders.topic; s.serve(s.keyed(0, false)) }},
-		"job never delivered":     {[]Class{Skipped}, func(s *scene) { s.job() }},
-		"job not delivered again": {[]Class{Skipped}, func(s *scene) { s.deliver(s.job(), 0, false) }},
+		"last job of its key":     {[]class{skipped}, func(s *scene) { s.end.queue = orders.topic; s.serve(s.keyed(0, false)) }},
+		"job never delivered":     {[]class{skipped}, func(s *scene) { s.job() }},
+		"job not delivered again": {[]class{skipped}, func(s *scene) { s.deliver(s.job(), 0, false) }},
 		"acks=1, delivered":       {lost, func(s *scene) { s.deliver(s.write(0, false), 0, true) }},
 
 		"not promoted":                   {fine, func(s *scene) { s.sourceRecord() }},
@@ -320,8 +320,8 @@ func TestOracle(t *testing.T) {
 		"topic gone":    {lost, func(s *scene) { s.change("topic2", false) }},
 		"topic back":    {lost, func(s *scene) { s.change("topic2", true); s.end.exists["topic2"] = true }},
 		"user gone":     {lost, func(s *scene) { s.change("user1", false) }},
-		"user back":     {[]Class{Admitted}, func(s *scene) { s.change("user1", true); s.end.exists["user1"] = true }},
-		"Deny ACL gone": {[]Class{Admitted}, func(s *scene) { s.change("deny1", false) }},
+		"user back":     {[]class{admitted}, func(s *scene) { s.change("user1", true); s.end.exists["user1"] = true }},
+		"Deny ACL gone": {[]class{admitted}, func(s *scene) { s.change("deny1", false) }},
 		"deletion of unknown outcome": {fine, func(s *scene) {
 			s.change("user1", false)
 			s.send(entry{partition: metadataLog, key: "user1", deletes: true})

@@ -12,9 +12,9 @@ import (
 // Plan is one history. Every step is valid in every state, if only as a no-op, so any subset of the steps can run.
 type Plan struct {
 	Seed       uint64     `json:"seed"`
-	Deployment Deployment `json:"deployment"`
+	Deployment deployment `json:"deployment"`
 	Topics     []Topic    `json:"topics"`
-	Steps      []Step     `json:"steps"`
+	Steps      []step     `json:"steps"`
 	// Discard is the operator's choice when status offers to keep or discard newer metadata.
 	Discard bool `json:"discard,omitempty"`
 	// Routine histories have no faults and no operator. See routine.go.
@@ -24,8 +24,8 @@ type Plan struct {
 // fencesEarly reports whether the nodes of the current release replace silent leaders before their session times out.
 func (p Plan) fencesEarly() bool { return p.Seed%3 == 0 }
 
-// Deployment is the cluster that a history starts with.
-type Deployment struct {
+// deployment is the cluster that a history starts with.
+type deployment struct {
 	// Standalone runs a single broker without peers. Otherwise it is a cluster of one.
 	Standalone  bool `json:"standalone,omitempty"`
 	Brokers     int  `json:"brokers"`
@@ -144,8 +144,8 @@ const (
 	metadataFile  = "metadata.db"
 )
 
-// Step is one action of a client or an operator.
-type Step struct {
+// step is one action of a client or an operator.
+type step struct {
 	Action Action  `json:"action"`
 	Nodes  []int32 `json:"nodes,omitempty"`
 	To     []int32 `json:"to,omitempty"`   // the far ends of a cut
@@ -165,21 +165,21 @@ type Step struct {
 	Duration time.Duration `json:"duration,omitempty"`
 }
 
-func (d Deployment) brokers() []int32 { return sequence(1, d.Brokers) }
+func (d deployment) brokers() []int32 { return sequence(1, d.Brokers) }
 
-func (d Deployment) controllers() []int32 {
+func (d deployment) controllers() []int32 {
 	return sequence(devcluster.FirstControllerID, d.Controllers)
 }
 
-func (d Deployment) nodes() []int32 { return slices.Concat(d.brokers(), d.controllers()) }
+func (d deployment) nodes() []int32 { return slices.Concat(d.brokers(), d.controllers()) }
 
-func (d Deployment) clustered() bool { return d.Brokers+d.Controllers > 1 }
+func (d deployment) clustered() bool { return d.Brokers+d.Controllers > 1 }
 
 // logDisks names the disks of a broker that hold logs.
-func (d Deployment) logDisks() []string { return []string{"a", "b"}[:d.Disks] }
+func (d deployment) logDisks() []string { return []string{"a", "b"}[:d.Disks] }
 
 // disks names all disks of a node. The first has the metadata.
-func (d Deployment) disks(node int32) []string {
+func (d deployment) disks(node int32) []string {
 	switch {
 	case node >= devcluster.FirstControllerID:
 		return []string{"a"}
@@ -217,7 +217,7 @@ func (p Plan) mirrored() Topic {
 }
 
 func (p Plan) has(action Action) bool {
-	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Action == action })
+	return slices.ContainsFunc(p.Steps, func(s step) bool { return s.Action == action })
 }
 
 // phrase joins the parts whose condition holds.
@@ -230,7 +230,7 @@ func (p phrase) with(condition bool, format string, arguments ...any) phrase {
 	return append(p, fmt.Sprintf(format, arguments...))
 }
 
-func (d Deployment) String() string {
+func (d deployment) String() string {
 	return strings.Join(phrase{}.with(true, "%d broker(s)", d.Brokers).with(d.Standalone, "standalone").
 		with(d.Controllers > 0, "%d dedicated controller(s)", d.Controllers).
 		with(d.Disks > 1, "disks a and b").with(d.MetadataDir, "metadata on disk m").
@@ -244,7 +244,7 @@ func (t Topic) String() string {
 		with(t.Rolling, "short segments").with(t.Large, "large records").with(t.Mirrored, "mirrored"), ", ")
 }
 
-func (s Step) String() string {
+func (s step) String() string {
 	timed := s.Action == Wait || s.Action == Clock
 	return strings.Join(phrase{string(s.Action)}.with(s.What != "", "%s", s.What).with(s.Topic != "", "%s", s.Topic).
 		with(s.Disk != "", "disk %s", s.Disk).with(len(s.Nodes) > 0, "nodes %v", s.Nodes).with(len(s.To) > 0, "to %v", s.To).

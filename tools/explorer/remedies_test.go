@@ -12,9 +12,9 @@ func TestNodeReportsARejectedJoinAfterADiscard(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	two, controller := []int32{2}, []int32{101}
-	findings, report := execute(t, Plan{Deployment: Deployment{Brokers: 2, Controllers: 1, Disks: 1, Shards: 1}, Discard: true,
+	findings, report := execute(t, Plan{Deployment: deployment{Brokers: 2, Controllers: 1, Disks: 1, Shards: 1}, Discard: true,
 		Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 1}, {Name: "topic2", Partitions: 2, Factor: 1}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Snapshot, Nodes: controller, What: "old"}, {Action: DeleteTopic, Topic: "topic1"},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Snapshot, Nodes: controller, What: "old"}, {Action: DeleteTopic, Topic: "topic1"},
 			{Action: Stop, Nodes: two}, {Action: Wipe, Nodes: two}, {Action: Start, Nodes: two}, {Action: Settle},
 			{Action: CreateTopic, Topic: "topic2"}, {Action: Settle}, {Action: Write, What: acksAll},
 			{Action: Kill, Nodes: []int32{1, 2, 101}}, {Action: Restore, Nodes: controller, What: "old"}}})
@@ -28,8 +28,8 @@ func TestRecoveryFromBrokersThatEachLostADisk(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	brokers, controller := []int32{1, 2}, []int32{101}
-	ledgerOf(t, Plan{Deployment: Deployment{Brokers: 2, Controllers: 1, Disks: 2, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 2}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
+	ledgerOf(t, Plan{Deployment: deployment{Brokers: 2, Controllers: 1, Disks: 2, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 2}},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
 			{Action: Kill, Nodes: []int32{1, 2, 101}}, {Action: Wipe, Nodes: controller}, {Action: Wipe, Nodes: brokers, Disk: "b"}}})
 }
 
@@ -38,8 +38,8 @@ func TestRestoredReplicaDoesNotRetireAnUnmountedDirectory(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	one, two, both := []int32{1}, []int32{2}, []int32{1, 2}
-	findings, report := execute(t, Plan{Deployment: Deployment{Brokers: 2, Controllers: 1, Disks: 2, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 2}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
+	findings, report := execute(t, Plan{Deployment: deployment{Brokers: 2, Controllers: 1, Disks: 2, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 2}},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
 			{Action: Snapshot, Nodes: one, Disk: "b", What: "old"}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: []int32{101, 1, 2}},
 			{Action: Restore, Nodes: one, Disk: "b", What: "old"}, {Action: Unmount, Nodes: two, Disk: "a"}, {Action: Unmount, Nodes: two, Disk: "b"},
 			{Action: Start, Nodes: []int32{101, 1}}, {Action: Settle}, {Action: Stop, Nodes: one}, {Action: Start, Nodes: both}, {Action: Settle}}})
@@ -52,9 +52,9 @@ func TestRetiredDirectoryRejoins(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	two := []int32{2}
-	findings, report := execute(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 2, Shards: 1},
+	findings, report := execute(t, Plan{Deployment: deployment{Brokers: 3, Disks: 2, Shards: 1},
 		Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 3, Compacted: true}, {Name: "topic2", Partitions: 3, Factor: 1}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Snapshot, Nodes: two, What: "old"},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Snapshot, Nodes: two, What: "old"},
 			{Action: Kill, Nodes: two}, {Action: Wipe, Nodes: two}, {Action: Start, Nodes: two}, {Action: Settle},
 			{Action: CreateTopic, Topic: "topic2"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: two}, {Action: Restore, Nodes: two, What: "old"}}})
 	if len(findings) > 0 || !strings.Contains(report, "make node 2 join") {

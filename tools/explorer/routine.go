@@ -14,20 +14,20 @@ const routineEventsMax = 5
 var routineGrammar = []production{
 	{8, anywhere, func(g *generator) { g.halt(Kill, g.targets()) }},
 	{5, anywhere, func(g *generator) { g.halt(Stop, g.targets()) }},
-	{8, anywhere, func(g *generator) { g.offline(Step{Action: Reboot, Nodes: g.targets()}) }},
+	{8, anywhere, func(g *generator) { g.offline(step{Action: Reboot, Nodes: g.targets()}) }},
 	{6, anywhere, (*generator).coldCopy},
-	{6, anywhere, func(g *generator) { g.offline(Step{Action: Readdress, Nodes: g.targets()}) }},
+	{6, anywhere, func(g *generator) { g.offline(step{Action: Readdress, Nodes: g.targets()}) }},
 	{3, anywhere, func(g *generator) {
-		g.offline(Step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "shards=1", "shards=2", "ringlog.journal.bytes=0", "ringlog.journal.bytes=2MiB")})
+		g.offline(step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "shards=1", "shards=2", "ringlog.journal.bytes=0", "ringlog.journal.bytes=2MiB")})
 	}},
 	{12, anywhere, (*generator).missedChanges},
 	{30, spareBroker, (*generator).scale},
-	{30, mixedRelease, func(g *generator) { g.offline(Step{Action: Upgrade, Nodes: g.targets(), What: forwardOnly}) }},
+	{30, mixedRelease, func(g *generator) { g.offline(step{Action: Upgrade, Nodes: g.targets(), What: forwardOnly}) }},
 	{10, mixedRelease, (*generator).finalize},
 }
 
-// GenerateRoutine is Generate for routine histories.
-func GenerateRoutine(seed uint64, mixed bool) Plan {
+// generateRoutine is Generate for routine histories.
+func generateRoutine(seed uint64, mixed bool) Plan {
 	return generate(Plan{Seed: seed, Routine: true}, routineGrammar, mixed)
 }
 
@@ -49,7 +49,7 @@ func (g *generator) deployRoutine(mixed bool) {
 func (g *generator) coldCopy() {
 	nodes := g.targets()
 	g.halt(Stop, nodes)
-	g.offline(Step{Action: ColdCopy, Nodes: nodes, Disk: g.disk()})
+	g.offline(step{Action: ColdCopy, Nodes: nodes, Disk: g.disk()})
 }
 
 // missedChanges changes topics and settings, in a cluster while a node is down.
@@ -66,31 +66,31 @@ func (g *generator) missedChanges() {
 			absent = d.brokers()
 		}
 		g.halt(oneOf(g, Kill, Stop), []int32{oneOf(g, absent...)})
-		g.add(Step{Action: Settle})
+		g.add(step{Action: Settle})
 	}
 	for range 1 + g.IntN(3) {
 		g.add(oneOf(g, g.deletion(), g.deletion(),
-			Step{Action: Configure, What: oneOf(g, "log.retention.ms=86400000", "message.max.bytes=2000000")},
-			Step{Action: Configure, Topic: g.plan.Topics[0].Name,
+			step{Action: Configure, What: oneOf(g, "log.retention.ms=86400000", "message.max.bytes=2000000")},
+			step{Action: Configure, Topic: g.plan.Topics[0].Name,
 				What: oneOf(g, "retention.ms=3600000", "retention.bytes=1000000000", "min.insync.replicas=1", fmt.Sprint(partitionCount, "=4"))}))
 	}
 	g.change()
 	if g.chance(15) && !g.plan.has(Churn) {
-		g.add(Step{Action: Churn})
+		g.add(step{Action: Churn})
 	}
 }
 
 // deletion trims a topic, or deletes one other than the first.
-func (g *generator) deletion() Step {
+func (g *generator) deletion() step {
 	if len(g.plan.Topics) > 1 && g.chance(70) {
-		return Step{Action: DeleteTopic, Topic: oneOf(g, g.plan.Topics[1:]...).Name}
+		return step{Action: DeleteTopic, Topic: oneOf(g, g.plan.Topics[1:]...).Name}
 	}
-	return Step{Action: Trim, Topic: g.topic(), Pick: recordsPerWrite + g.IntN(recordsPerWrite)}
+	return step{Action: Trim, Topic: g.topic(), Pick: recordsPerWrite + g.IntN(recordsPerWrite)}
 }
 
 func (g *generator) scale() {
 	g.startAll()
-	g.add(oneOf(g, Step{Action: Balance}, Step{Action: Decommission, Nodes: g.broker()}))
+	g.add(oneOf(g, step{Action: Balance}, step{Action: Decommission, Nodes: g.broker()}))
 }
 
 // extendRoutine often ends with a deletion, which must also remove what the events have set aside.

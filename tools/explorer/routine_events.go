@@ -50,7 +50,7 @@ func (n *node) reboot() error {
 }
 
 // maintain applies a step to stopped nodes. Unlike a storage fault, it excuses nothing.
-func (r *run) maintain(nodes []*node, s Step) (err error) {
+func (r *run) maintain(nodes []*node, s step) (err error) {
 	r.halt(nodes, (*node).stop)
 	for _, n := range nodes {
 		switch s.Action {
@@ -103,7 +103,7 @@ func (r *run) scaleDown(n *node) {
 		return
 	}
 	if c := r.command(remedyTimeout, "cluster", "decommission", fmt.Sprint(n.ID), "--wait", checkTimeout.String()); !c.ok {
-		r.findings = append(r.findings, Finding{Stuck, fmt.Sprintf("the decommission of broker %d fails: %s", n.ID, oneLine(string(c.errors)))})
+		r.findings = append(r.findings, finding{stuck, fmt.Sprintf("the decommission of broker %d fails: %s", n.ID, oneLine(string(c.errors)))})
 		return
 	}
 	r.retire(n)
@@ -114,7 +114,7 @@ func (r *run) scaleDown(n *node) {
 const partitionCount = "partitions"
 
 // configure changes a setting of a topic, or else of the cluster.
-func configure(ctx context.Context, admin *kadm.Client, s Step) (err error) {
+func configure(ctx context.Context, admin *kadm.Client, s step) (err error) {
 	name, value, _ := strings.Cut(s.What, "=")
 	var responses kadm.AlterConfigsResponses
 	switch change := []kadm.AlterConfig{{Name: name, Value: &value}}; {
@@ -141,7 +141,7 @@ func (r *run) churn() error {
 		running.Go(func() error {
 			return r.withClient(remedyTimeout, func(ctx context.Context, client *kgo.Client) (err error) {
 				for i := 0; i < changes && err == nil; i++ {
-					err = configure(ctx, kadm.NewClient(client), Step{What: fmt.Sprint("log.index.interval.bytes=", 4096+c*changes+i)})
+					err = configure(ctx, kadm.NewClient(client), step{What: fmt.Sprint("log.index.interval.bytes=", 4096+c*changes+i)})
 				}
 				return err
 			})

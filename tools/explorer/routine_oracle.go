@@ -79,25 +79,25 @@ func (r *run) failsOnlyByException(s status) bool {
 // noteExits reports the nodes of a routine history that have exited by themselves, before a step starts them again.
 func (r *run) noteExits() {
 	for _, n := range r.filter(func(n *node) bool { return r.plan.Routine && n.launched && !n.Running() }) {
-		r.findings = append(r.findings, Finding{Stuck, fmt.Sprintf("node %d exits with %q", n.ID, oneLine(n.lastWords()))})
+		r.findings = append(r.findings, finding{stuck, fmt.Sprintf("node %d exits with %q", n.ID, oneLine(n.lastWords()))})
 		n.launched = false
 	}
 }
 
 // judgeRoutine reports the warnings and the deleted records that no exception covers.
-func (r *run) judgeRoutine(s status, end ending) []Finding {
-	details, held := map[Class][]string{}, map[place]bool{}
+func (r *run) judgeRoutine(s status, end ending) []finding {
+	details, held := map[class][]string{}, map[place]bool{}
 	for _, p := range s.Findings {
 		if r.excepts(p) {
 			held[exceptions[p.Kind].holds] = true
 			r.logf("listed in the fault model: %s", p.Kind)
 		} else {
-			details[Warned] = append(details[Warned], p.Kind+": "+oneLine(p.Summary))
+			details[warned] = append(details[warned], p.Kind+": "+oneLine(p.Summary))
 		}
 	}
 	for at, m := range end.served {
 		if e := r.ledger.entries[m]; e.trimmed && e.offset == at.offset {
-			details[Retained] = append(details[Retained], fmt.Sprintf("%v serves the trimmed offset %d", at.partition, at.offset))
+			details[retained] = append(details[retained], fmt.Sprintf("%v serves the trimmed offset %d", at.partition, at.offset))
 		}
 	}
 	ofDeletedTopic := func(found []entry) bool {
@@ -121,7 +121,7 @@ func (r *run) judgeRoutine(s status, end ending) []Finding {
 		})...)
 	}
 	for _, path := range paths {
-		details[Retained] = append(details[Retained], strings.TrimPrefix(path, r.dir+"/"))
+		details[retained] = append(details[retained], strings.TrimPrefix(path, r.dir+"/"))
 	}
 	return summarize(details)
 }

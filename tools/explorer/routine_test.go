@@ -40,7 +40,7 @@ func TestRoutineGrammarHasExactlyTheRoutineEvents(t *testing.T) {
 	slices.Sort(want)
 	drawn := map[Action]bool{}
 	for seed := range uint64(300) {
-		for _, s := range GenerateRoutine(seed, true).Steps {
+		for _, s := range generateRoutine(seed, true).Steps {
 			drawn[s.Action] = true
 		}
 	}
@@ -57,23 +57,23 @@ func TestRoutineOracle(t *testing.T) {
 		marks   []mark
 		warning problem
 		event   Action
-		want    []Class
+		want    []class
 	}{
 		"live records":                 {file: "node/a/logs/x/0.log", marks: []mark{live}},
-		"deleted topic in salvage":     {file: "node/a/logs/x.salvage/0.log", marks: []mark{gone}, want: []Class{Retained}},
-		"deleted topic in a kept file": {file: "node/a/logs/kept-1.spill", marks: []mark{gone, live}, want: []Class{Retained}},
-		"silent hold":                  {file: "remote/0", marks: []mark{gone}, event: ColdCopy, want: []Class{Retained}},
+		"deleted topic in salvage":     {file: "node/a/logs/x.salvage/0.log", marks: []mark{gone}, want: []class{retained}},
+		"deleted topic in a kept file": {file: "node/a/logs/kept-1.spill", marks: []mark{gone, live}, want: []class{retained}},
+		"silent hold":                  {file: "remote/0", marks: []mark{gone}, event: ColdCopy, want: []class{retained}},
 		"reported hold":                {file: "remote/0", marks: []mark{gone}, event: ColdCopy, warning: held},
-		"hold without its event":       {file: "remote/0", marks: []mark{gone}, event: Stop, warning: held, want: []Class{Retained, Warned}},
-		"hold of another place":        {file: "node/a/0.log", marks: []mark{gone}, event: ColdCopy, warning: held, want: []Class{Retained}},
-		"trimmed object":               {file: "remote/0", marks: []mark{trimmed}, want: []Class{Retained}},
+		"hold without its event":       {file: "remote/0", marks: []mark{gone}, event: Stop, warning: held, want: []class{retained, warned}},
+		"hold of another place":        {file: "node/a/0.log", marks: []mark{gone}, event: ColdCopy, warning: held, want: []class{retained}},
+		"trimmed object":               {file: "remote/0", marks: []mark{trimmed}, want: []class{retained}},
 		"partly trimmed object":        {file: "remote/0", marks: []mark{trimmed, live}},
-		"unlisted warning":             {file: "empty", warning: problem{Kind: "settings-differ"}, want: []Class{Warned}},
-		"salvage of committed writes":  {file: "empty", warning: problem{Kind: "records-salvaged", Unhealthy: true}, want: []Class{Warned}},
+		"unlisted warning":             {file: "empty", warning: problem{Kind: "settings-differ"}, want: []class{warned}},
+		"salvage of committed writes":  {file: "empty", warning: problem{Kind: "records-salvaged", Unhealthy: true}, want: []class{warned}},
 	} {
 		dir, kept := t.TempDir(), partition{topic: "topic1"}
 		r := &run{dir: dir, trace: t.Output(), ledger: newLedger(), nodes: []*node{{dir: filepath.Join(dir, "node")}},
-			plan: Plan{Routine: true, Topics: []Topic{{Name: "topic1"}, {Name: "topic2"}}, Steps: []Step{{Action: c.event}}}}
+			plan: Plan{Routine: true, Topics: []Topic{{Name: "topic1"}, {Name: "topic2"}}, Steps: []step{{Action: c.event}}}}
 		for offset, p := range []partition{{topic: "topic2"}, kept, kept} {
 			r.ledger.acknowledge(r.ledger.send(entry{partition: p}), int64(offset), true)
 		}
@@ -103,10 +103,10 @@ func TestRoutineEventsReachTheBroker(t *testing.T) {
 			if err := (&node{dir: t.TempDir()}).reboot(); err != nil {
 				t.Skip(needsMountNamespace, err)
 			}
-			one, write, upload := []int32{1}, Step{Action: Write, What: acksAll}, Step{Action: Wait, Duration: 5 * time.Second}
-			findings, report := execute(t, Plan{Routine: true, Deployment: Deployment{Standalone: true, Brokers: 1, Disks: 1, Shards: 1},
+			one, write, upload := []int32{1}, step{Action: Write, What: acksAll}, step{Action: Wait, Duration: 5 * time.Second}
+			findings, report := execute(t, Plan{Routine: true, Deployment: deployment{Standalone: true, Brokers: 1, Disks: 1, Shards: 1},
 				Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 1, Tiered: true, Rolling: true}},
-				Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, write, upload, write, upload, {Action: event, Nodes: one}, {Action: Start, Nodes: one},
+				Steps: []step{{Action: CreateTopic, Topic: "topic1"}, write, upload, write, upload, {Action: event, Nodes: one}, {Action: Start, Nodes: one},
 					{Action: Settle}, upload, {Action: DeleteTopic, Topic: "topic1"}}})
 			if len(findings) > 0 || !strings.Contains(report, hold) {
 				t.Error(report)
@@ -122,10 +122,10 @@ func TestRoutineHistory(t *testing.T) {
 	if err := (&node{dir: t.TempDir()}).reboot(); err != nil {
 		t.Skip(needsMountNamespace, err)
 	}
-	two, write := []int32{2}, Step{Action: Write, What: idempotent}
-	ledgerOf(t, Plan{Routine: true, Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1},
+	two, write := []int32{2}, step{Action: Write, What: idempotent}
+	ledgerOf(t, Plan{Routine: true, Deployment: deployment{Brokers: 3, Disks: 1, Shards: 1},
 		Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 3}, {Name: "topic2", Partitions: 1, Factor: 3}},
-		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: CreateTopic, Topic: "topic2"}, write,
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: CreateTopic, Topic: "topic2"}, write,
 			{Action: ColdCopy, Nodes: two}, {Action: Reboot, Nodes: two}, {Action: Readdress, Nodes: two}, {Action: Settle},
 			{Action: DeleteTopic, Topic: "topic2"}, {Action: Configure, Topic: "topic1", What: "retention.ms=3600000"}, write}})
 }

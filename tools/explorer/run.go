@@ -51,9 +51,9 @@ type run struct {
 
 	nodes    []*node
 	source   source
-	cuts     []Step
+	cuts     []step
 	ledger   *ledger
-	findings []Finding
+	findings []finding
 	// noticed is when the latest cut or clock change can have had an effect.
 	noticed time.Time
 	// reassigned topics have the replicas that a user chose.
@@ -76,14 +76,14 @@ type run struct {
 }
 
 // Execute runs a plan in dir, which afterwards holds the nodes' logs and disks and the file trace.txt.
-func Execute(ctx context.Context, plan Plan, binaries Binaries, dir string) []Finding {
+func Execute(ctx context.Context, plan Plan, binaries Binaries, dir string) []finding {
 	r := &run{ctx: ctx, plan: plan, binaries: binaries, dir: dir, began: time.Now(), ledger: newLedger(), reassigned: map[string]bool{}, unread: map[partition]int64{}}
 	if err := r.execute(); err != nil {
-		r.findings = append(r.findings, Finding{Inconclusive, err.Error()})
+		r.findings = append(r.findings, finding{inconclusive, err.Error()})
 	}
 	for _, n := range r.nodes {
 		if line := n.panicLine(); line != "" {
-			return append(r.findings, Finding{Crashed, fmt.Sprintf("node %d: %s", n.ID, line)})
+			return append(r.findings, finding{crashed, fmt.Sprintf("node %d: %s", n.ID, line)})
 		}
 	}
 	return r.findings
@@ -228,7 +228,7 @@ func (r *run) halt(nodes []*node, how func(*node)) {
 	halting.Wait()
 }
 
-func (r *run) step(s Step) error {
+func (r *run) step(s step) error {
 	nodes := r.selected(s.Nodes)
 	switch s.Action {
 	case Kill:
@@ -292,7 +292,7 @@ func (r *run) step(s Step) error {
 }
 
 // alter changes how a node runs. A setting or release takes effect at its next startup.
-func (r *run) alter(n *node, s Step) error {
+func (r *run) alter(n *node, s step) error {
 	switch s.Action {
 	case Freeze:
 		n.freeze()
@@ -318,14 +318,14 @@ func (r *run) alter(n *node, s Step) error {
 	return nil
 }
 
-func (r *run) cut(s Step) {
+func (r *run) cut(s step) {
 	r.setCuts(append(slices.Clone(r.cuts), s))
 	r.noticed = time.Now().Add(3 * sessionTimeout / 2)
 }
 
-func (r *run) setCuts(cuts []Step) {
+func (r *run) setCuts(cuts []step) {
 	rule := func(from, to int32) bool {
-		return slices.ContainsFunc(cuts, func(s Step) bool {
+		return slices.ContainsFunc(cuts, func(s step) bool {
 			return s.What != inbound && slices.Contains(s.Nodes, from) && slices.Contains(s.To, to) ||
 				s.What != outbound && slices.Contains(s.Nodes, to) && slices.Contains(s.To, from)
 		})

@@ -2,9 +2,9 @@ package main
 
 import "slices"
 
-// Shrink returns a smaller plan for which fails still holds. It removes ever shorter runs of steps, and then simplifies
+// shrink returns a smaller plan for which fails still holds. It removes ever shorter runs of steps, and then simplifies
 // the steps and the deployment. It is pure apart from fails, which may return false to end the search early.
-func Shrink(plan Plan, fails func(Plan) bool) Plan {
+func shrink(plan Plan, fails func(Plan) bool) Plan {
 	for size := (len(plan.Steps) + 3) / 4; size > 0; size /= 2 {
 		for end := len(plan.Steps); end > 0; end -= size {
 			candidate := plan
@@ -30,7 +30,7 @@ func Shrink(plan Plan, fails func(Plan) bool) Plan {
 	}
 	// The first topic stays, because offsets are committed for it.
 	plan.Topics = slices.DeleteFunc(slices.Clone(plan.Topics), func(t Topic) bool {
-		return t != plan.Topics[0] && !slices.ContainsFunc(plan.Steps, func(s Step) bool { return s.Topic == t.Name })
+		return t != plan.Topics[0] && !slices.ContainsFunc(plan.Steps, func(s step) bool { return s.Topic == t.Name })
 	})
 	return plan
 }

@@ -86,7 +86,7 @@ func (r *run) mountLive(nodes []*node, disk string) error {
 func snapshotPath(disk, name string) string { return disk + "." + name }
 
 // snapshot copies disks as of one moment, by freezing their nodes.
-func (r *run) snapshot(nodes []*node, s Step) (err error) {
+func (r *run) snapshot(nodes []*node, s step) (err error) {
 	for _, n := range nodes {
 		defer n.suspend(r.ctx)()
 	}
@@ -178,14 +178,14 @@ func (r *run) exchange(nodes []*node, disk string) error {
 		r.logf("  node %d: running=%t %s", n.ID, n.Running(), oneLine(n.lastWords()))
 	}
 	if slices.ContainsFunc(nodes, (*node).Running) {
-		r.work(Step{Action: Write, What: idempotent})
+		r.work(step{Action: Write, What: idempotent})
 	}
 	return errors.Join(swapDisks(), r.start(running))
 }
 
 // corruptMark flips the last bit of a mark in a node's journals or metadata. It does so in every copy, because only
 // one of them is in use.
-func (r *run) corruptMark(n *node, s Step) (err error) {
+func (r *run) corruptMark(n *node, s step) (err error) {
 	var paths []string
 	for _, disk := range n.paths("") {
 		paths = append(paths, filesOf(disk, partition{}, s.What)...)
@@ -213,7 +213,7 @@ func (r *run) corruptMark(n *node, s Step) (err error) {
 }
 
 // damage removes a file, or flips a bit in it.
-func (r *run) damage(n *node, s Step) (err error) {
+func (r *run) damage(n *node, s step) (err error) {
 	if s.Action == Flip && (s.What == journalFile || s.What == metadataFile) {
 		return r.corruptMark(n, s)
 	}
@@ -226,7 +226,7 @@ func (r *run) damage(n *node, s Step) (err error) {
 	return err
 }
 
-func (r *run) damagePartition(n *node, s Step, p partition) (err error) {
+func (r *run) damagePartition(n *node, s step, p partition) (err error) {
 	for _, disk := range n.paths("") {
 		for _, path := range filesOf(disk, p, s.What) {
 			position := 20 + s.Pick

@@ -25,7 +25,7 @@ const (
 var groups = []string{"group1", "group2", "group3"}
 
 // work runs a step of the workload. Faults make many of them fail, which is not a finding.
-func (r *run) work(s Step) {
+func (r *run) work(s step) {
 	var err error
 	switch s.Action {
 	case Write:
@@ -181,7 +181,7 @@ func commitOffset(ctx context.Context, client *kgo.Client, group, topic, metadat
 
 // change alters a topic, user or ACL, and then creates an ACL that is named by the change's mark. The metadata log is
 // ordered, so a node whose file has the mark also has the change, even a deletion.
-func (r *run) change(ctx context.Context, admin *kadm.Client, s Step) error {
+func (r *run) change(ctx context.Context, admin *kadm.Client, s step) error {
 	m := r.ledger.send(entry{partition: metadataLog, key: s.Topic + s.What, deletes: s.Action == DeleteTopic || s.Action == Revoke})
 	if err := r.apply(ctx, admin, s); err != nil {
 		return err
@@ -193,7 +193,7 @@ func (r *run) change(ctx context.Context, admin *kadm.Client, s Step) error {
 	return nil
 }
 
-func (r *run) apply(ctx context.Context, admin *kadm.Client, s Step) error {
+func (r *run) apply(ctx context.Context, admin *kadm.Client, s step) error {
 	switch user := strings.HasPrefix(s.What, userPrefix); {
 	case s.Action == CreateTopic:
 		t := r.plan.topic(s.Topic)
@@ -262,7 +262,7 @@ func createACL(ctx context.Context, admin *kadm.Client, acl *kadm.ACLBuilder) er
 }
 
 // reassign shifts each replica of a topic to another broker, and does not wait for the copies.
-func (r *run) reassign(ctx context.Context, client *kgo.Client, s Step) error {
+func (r *run) reassign(ctx context.Context, client *kgo.Client, s step) error {
 	v, err := viewOf(ctx, client)
 	if err != nil {
 		return err

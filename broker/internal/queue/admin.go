@@ -19,8 +19,8 @@ import (
 	"ringlog/meta"
 )
 
-// RedriveOffsetsMax bounds the offsets of one Redrive.
-const RedriveOffsetsMax = 10_000
+// redriveOffsetsMax bounds the offsets of one Redrive.
+const redriveOffsetsMax = 10_000
 
 // Description has the fields of broker.Queue.
 type Description struct {
@@ -242,8 +242,8 @@ type redriveResponse struct {
 
 // Redrive implements Broker.RedriveWith.
 func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
-	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > RedriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 || len(redrive.Checksums) > len(offsets) {
-		return share.Redriven{}, fmt.Errorf("%w: a re-drive takes up to %d offsets in ascending order", group.ErrInvalidRequest, RedriveOffsetsMax)
+	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > redriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 || len(redrive.Checksums) > len(offsets) {
+		return share.Redriven{}, fmt.Errorf("%w: a re-drive takes up to %d offsets in ascending order", group.ErrInvalidRequest, redriveOffsetsMax)
 	}
 	topic, err := s.TopicByID(id.Topic)
 	if err != nil {

@@ -27,8 +27,8 @@ const (
 )
 
 var (
-	// ErrUnknownMode is returned when mode is none of these.
-	ErrUnknownMode = errors.New("disk: unknown mode")
+	// errUnknownMode is returned when mode is none of these.
+	errUnknownMode = errors.New("disk: unknown mode")
 	// ErrNotBuilt is returned for Giouring when this binary does not have it.
 	ErrNotBuilt = errors.New("this binary was built without it: on Linux, run `make build` or `go build -tags giouring -ldflags=-checklinkname=0 ./cmd/ringlog`")
 )
@@ -94,5 +94,5 @@ func open(root, mode string, options Options, probe func() error) (disk.Disk, er
 		pool.Reason = err.Error()
 		return portable.New(root, pool)
 	}
-	return nil, fmt.Errorf("%w %q: want %q, %q, %q or %q", ErrUnknownMode, mode, Auto, Uring, Portable, Giouring)
+	return nil, fmt.Errorf("%w %q: want %q, %q, %q or %q", errUnknownMode, mode, Auto, Uring, Portable, Giouring)
 }

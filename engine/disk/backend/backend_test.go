@@ -91,7 +91,7 @@ func TestGiouringIsThereOrSaysHow(t *testing.T) {
 }
 
 func TestBadArgumentsAreRefused(t *testing.T) {
-	if _, err := Open(t.TempDir(), "fast", Options{}); !errors.Is(err, ErrUnknownMode) {
+	if _, err := Open(t.TempDir(), "fast", Options{}); !errors.Is(err, errUnknownMode) {
 		t.Errorf("got %v, want ErrUnknownMode", err)
 	}
 	missing := filepath.Join(t.TempDir(), "missing")

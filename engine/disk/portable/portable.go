@@ -26,9 +26,9 @@ import (
 
 // Defaults of Options.
 const (
-	// DefaultWorkers is the number of goroutines in blocking calls. 16 is twice
+	// defaultWorkers is the number of goroutines in blocking calls. 16 is twice
 	// the depth at which the measured device is busy (8 writes of 256 KiB).
-	DefaultWorkers = 16
+	defaultWorkers = 16
 	// queuedPerWorker bounds the jobs channel: enough that no worker waits for
 	// the owner's next Wait, few enough that a queue never hides a slow device.
 	queuedPerWorker = 4
@@ -36,7 +36,7 @@ const (
 
 // Options shape a Disk; the zero value is the default.
 type Options struct {
-	// Workers is the number of operations that may block at a time; 0 means DefaultWorkers.
+	// Workers is the number of operations that may block at a time; 0 means defaultWorkers.
 	Workers int
 	// Buffered asks for the page cache even where the file system takes O_DIRECT.
 	Buffered bool
@@ -98,7 +98,7 @@ func New(root string, options Options) (disk.Disk, error) {
 		return nil, errors.Join(fmt.Errorf("disk: lock root: %w", err), handleRoot.Close())
 	}
 	if options.Workers <= 0 {
-		options.Workers = DefaultWorkers
+		options.Workers = defaultWorkers
 	}
 	d := &Disk{
 		root: handleRoot, lock: lock, openedAt: time.Now(),

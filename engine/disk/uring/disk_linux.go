@@ -68,7 +68,7 @@ const mappedBytesMax = 4 * disk.BlockBytes
 // Over is New with rings of another kind.
 func Over(maker Maker, root string, options Options) (disk.Disk, error) {
 	if options.Entries <= 0 {
-		options.Entries = DefaultEntries
+		options.Entries = defaultEntries
 	}
 	count := 1 << bits.Len(uint(min(max(options.Entries, 4), entriesMax)-1))
 	d := &Disk{rootFD: -1}

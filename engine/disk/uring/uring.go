@@ -31,10 +31,10 @@
 // io_uring_register(2), openat2(2).
 package uring
 
-// DefaultEntries is the number of submission entries when Options names none:
+// defaultEntries is the number of submission entries when Options names none:
 // more than any measured device gains from (8 writes of 256 KiB keep it busy),
 // enough for a recovery that opens hundreds of files at a time.
-const DefaultEntries = 256
+const defaultEntries = 256
 
 // entriesMax is the kernel's own bound (io_uring_setup(2), IORING_MAX_ENTRIES).
 const entriesMax = 32768
@@ -42,7 +42,7 @@ const entriesMax = 32768
 // Options shape a Disk; the zero value is the default.
 type Options struct {
 	// Entries is the number of submission entries, rounded up to a power of
-	// two between 4 and 32768; 0 means DefaultEntries. One less operation can be
+	// two between 4 and 32768; 0 means defaultEntries. One less operation can be
 	// with the kernel at a time. Each watch counts as one.
 	Entries int
 	// Buffered asks for the page cache even where the file system takes O_DIRECT.

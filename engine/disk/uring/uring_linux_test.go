@@ -124,7 +124,7 @@ func TestMissingRootIsRefused(t *testing.T) {
 
 // Entries bounds what is with the kernel, whatever is submitted.
 func TestEntriesAreRounded(t *testing.T) {
-	for asked, want := range map[int]int{0: DefaultEntries, 1: 4, 4: 4, 5: 8, 100: 128, 128: 128} {
+	for asked, want := range map[int]int{0: defaultEntries, 1: 4, 4: 4, 5: 8, 100: 128, 128: 128} {
 		d := open(t, t.TempDir(), Options{Entries: asked})
 		if got := len(d.slots); got != want-1 {
 			t.Errorf("%d entries asked: %d slots, want %d", asked, got, want-1)

@@ -202,8 +202,8 @@ func FromImage(image *meta.Image, visible func(topic string) bool, stranded ...i
 	return f
 }
 
-// SharedSettings should be equal on all brokers, like the defaults of topic settings.
-var SharedSettings = []string{
+// sharedSettings should be equal on all brokers, like the defaults of topic settings.
+var sharedSettings = []string{
 	"default.replication.factor", "offsets.retention.minutes", "offsets.topic.replication.factor",
 	"producer.id.expiration.ms", "transactional.id.expiration.ms",
 	"transaction.state.log.min.isr", "transaction.state.log.replication.factor",
@@ -212,7 +212,7 @@ var SharedSettings = []string{
 // IsShared reports whether a broker setting is compared. An unset default.replication.factor is not: it shows as 1,
 // but follows the number of brokers.
 func IsShared(name string, unset bool) bool {
-	return slices.Contains(SharedSettings, name) && !(unset && name == "default.replication.factor")
+	return slices.Contains(sharedSettings, name) && !(unset && name == "default.replication.factor")
 }
 
 // Settings returns a broker's values of the settings that should be equal on all brokers.
@@ -221,7 +221,7 @@ func Settings(defaults *meta.Defaults) map[string]string {
 	for _, key := range meta.TopicConfigKeys() {
 		settings[key.Name] = defaults.DescribeTopic(&meta.Topic{}, key).Value
 	}
-	for _, name := range SharedSettings {
+	for _, name := range sharedSettings {
 		if key, known := meta.BrokerConfigKey(name); known && IsShared(name, defaults.DescribeBroker(key).Source == meta.ConfigSourceDefault) {
 			settings[name] = strings.TrimSpace(defaults.DescribeBroker(key).Value)
 		}

@@ -60,8 +60,8 @@ type Logs interface {
 	Describe(ctx context.Context, topic string, partitions []int32, to seek.Position) ([]Log, error)
 }
 
-// AllPartitions in a Row selects the whole topic.
-const AllPartitions = -1
+// allPartitions in a Row selects the whole topic.
+const allPartitions = -1
 
 // Request says which partitions go where.
 type Request struct {
@@ -108,7 +108,7 @@ func New(ctx context.Context, logs Logs, g Group, r Request) (*Plan, error) {
 	}
 	if len(r.Rows) == 0 {
 		for topic := range g.Offsets {
-			byTopic[topic] = []Row{{Topic: topic, Partition: AllPartitions}}
+			byTopic[topic] = []Row{{Topic: topic, Partition: allPartitions}}
 		}
 	}
 	p := &Plan{Group: g.ID, New: !g.Exists, LeftOut: map[string][]int32{}}
@@ -137,7 +137,7 @@ func expand(ctx context.Context, logs Logs, selected []Row) (rows []Row, err err
 		switch {
 		case int(row.Partition) >= count:
 			return nil, NoPartition(row)
-		case row.Partition != AllPartitions:
+		case row.Partition != allPartitions:
 			rows = append(rows, row)
 		default:
 			for i := range int32(count) {

@@ -33,7 +33,7 @@ func Select(selectors []string) (rows []Row, err error) {
 			return nil, err
 		}
 		if only == nil {
-			only = []int32{AllPartitions}
+			only = []int32{allPartitions}
 		}
 		for _, partition := range only {
 			rows = append(rows, Row{Topic: topic, Partition: partition})

@@ -77,7 +77,7 @@ func (c *Cluster) Uncordon(ctx context.Context, id int32) error {
 // IsDown reports whether a broker of the cluster is fenced or does not respond.
 func (c *Cluster) IsDown(ctx context.Context, id int32) (bool, error) {
 	brokers, err := c.brokers(ctx)
-	return slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id && b.Down }), err
+	return slices.ContainsFunc(brokers, func(b broker) bool { return b.ID == id && b.Down }), err
 }
 
 // Decommission cordons a broker, executes the plan that evacuates it, and removes it from the cluster.

@@ -15,7 +15,7 @@ type quorum struct {
 }
 
 // up returns the running nodes: dedicated controllers first.
-func (q quorum) up(brokers []Broker) (ids []int32) {
+func (q quorum) up(brokers []broker) (ids []int32) {
 	for _, c := range q.Controllers {
 		if c.State == features.ControllerUp {
 			ids = append(ids, c.ID)
@@ -25,10 +25,10 @@ func (q quorum) up(brokers []Broker) (ids []int32) {
 }
 
 // checkRemoval returns an error if the quorum would be lost without these nodes.
-func (q quorum) checkRemoval(brokers []Broker, ids []int32) error {
+func (q quorum) checkRemoval(brokers []broker, ids []int32) error {
 	after, up := except(q.voters, ids...), q.up(brokers)
 	for _, id := range except(up, slices.Concat(q.voters, q.BrokersOnly, ids)...) {
-		if len(after) < len(q.voters) && !slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id && b.Cordoned }) {
+		if len(after) < len(q.voters) && !slices.ContainsFunc(brokers, func(b broker) bool { return b.ID == id && b.Cordoned }) {
 			after = append(after, id) // it inherits the vote
 		}
 	}
@@ -48,7 +48,7 @@ func (c *Cluster) IsUnregistered(ctx context.Context, id int32) (bool, error) {
 		return false, err
 	}
 	brokers, err := c.brokers(ctx)
-	return err == nil && !slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id }), err
+	return err == nil && !slices.ContainsFunc(brokers, func(b broker) bool { return b.ID == id }), err
 }
 
 // RemoveController removes a dedicated controller or an unregistered node from the cluster. With dryRun it only checks that a quorum would remain.

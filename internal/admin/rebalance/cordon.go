@@ -21,7 +21,7 @@ func (c *Cluster) cordon(ctx context.Context, id int32, cordoned bool) error {
 		return err
 	}
 	var configs []kadm.Config
-	if slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id && !b.Down }) {
+	if slices.ContainsFunc(brokers, func(b broker) bool { return b.ID == id && !b.Down }) {
 		if described, err := c.admin.DescribeBrokerConfigs(ctx, id); err == nil && len(described) > 0 {
 			configs = described[0].Configs
 		}

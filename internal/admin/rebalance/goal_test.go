@@ -16,9 +16,9 @@ func ring(topics, each, brokers int32) (partitions []*Partition) {
 	return partitions
 }
 
-func inRacks(racks string) (brokers []Broker) {
+func inRacks(racks string) (brokers []broker) {
 	for id, rack := range racks {
-		brokers = append(brokers, Broker{ID: int32(id), Rack: strings.TrimSpace(string(rack))})
+		brokers = append(brokers, broker{ID: int32(id), Rack: strings.TrimSpace(string(rack))})
 	}
 	return brokers
 }

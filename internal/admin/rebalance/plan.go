@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Broker is a registered broker.
-type Broker struct {
+// broker is a registered broker.
+type broker struct {
 	ID       int32
 	Rack     string
 	Down     bool
@@ -77,7 +77,7 @@ type planner struct {
 }
 
 // place sets To in the partitions.
-func place(brokers []Broker, partitions []*Partition, goal Goal) error {
+func place(brokers []broker, partitions []*Partition, goal Goal) error {
 	pl := planner{racks: map[int32]string{}, replicas: newLoad(), leaders: newLoad()}
 	for _, b := range brokers {
 		if pl.racks[b.ID] = b.Rack; !b.Down && !b.Cordoned && !slices.Contains(goal.Evacuate, b.ID) {

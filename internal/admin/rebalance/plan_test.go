@@ -11,9 +11,9 @@ import (
 
 func TestPlaceSpreadsAndThenRests(t *testing.T) {
 	for _, racks := range []string{"aaaa", "aaaaaaa", "aabbcc", "aabb"} {
-		var brokers []Broker
+		var brokers []broker
 		for id, rack := range racks {
-			brokers = append(brokers, Broker{ID: int32(id), Rack: string(rack)})
+			brokers = append(brokers, broker{ID: int32(id), Rack: string(rack)})
 		}
 		var partitions []*Partition
 		for n := range int32(84) {

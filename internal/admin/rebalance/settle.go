@@ -68,7 +68,7 @@ func (c *Cluster) PlanSettled(ctx context.Context, goal Goal, throttle int64, wa
 }
 
 // absent returns, in order, the brokers that are down and the members that have not registered yet.
-func (q quorum) absent(brokers []Broker) []int32 {
+func (q quorum) absent(brokers []broker) []int32 {
 	ids := slices.Concat(q.voters, q.learners)
 	for _, b := range brokers {
 		ids = append(ids, b.ID)

@@ -77,9 +77,9 @@ func moving(partitions []*Partition) []*Partition {
 	return slices.DeleteFunc(append([]*Partition{}, partitions...), func(p *Partition) bool { return slices.Equal(p.From, p.To) })
 }
 
-func (g Goal) check(brokers []Broker, partitions []*Partition) error {
+func (g Goal) check(brokers []broker, partitions []*Partition) error {
 	for _, id := range g.Evacuate {
-		if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id }) {
+		if !slices.ContainsFunc(brokers, func(b broker) bool { return b.ID == id }) {
 			return fmt.Errorf("the cluster has no broker %d", id)
 		}
 		if len(brokers) == 1 {
@@ -87,8 +87,8 @@ func (g Goal) check(brokers []Broker, partitions []*Partition) error {
 		}
 	}
 	// It would count as a rack of its own, and attract a replica of every partition.
-	rackless := slices.IndexFunc(brokers, func(b Broker) bool { return b.Rack == "" && !b.Down && !b.Cordoned })
-	if g.Evacuate == nil && rackless >= 0 && slices.ContainsFunc(brokers, func(b Broker) bool { return b.Rack != "" }) {
+	rackless := slices.IndexFunc(brokers, func(b broker) bool { return b.Rack == "" && !b.Down && !b.Cordoned })
+	if g.Evacuate == nil && rackless >= 0 && slices.ContainsFunc(brokers, func(b broker) bool { return b.Rack != "" }) {
 		return fmt.Errorf("broker %d has no rack, but others do: set broker.rack on all brokers or on none", brokers[rackless].ID)
 	}
 	for _, topic := range g.Topics {
@@ -139,7 +139,7 @@ func (s logSizes) of(p *Partition, brokers ...int32) (size int64) {
 	return size
 }
 
-func (c *Cluster) brokers(ctx context.Context) (brokers []Broker, err error) {
+func (c *Cluster) brokers(ctx context.Context) (brokers []broker, err error) {
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeFencedBrokers = true
 	response, err := request.RequestWith(ctx, c.client)
@@ -147,7 +147,7 @@ func (c *Cluster) brokers(ctx context.Context) (brokers []Broker, err error) {
 		return nil, err
 	}
 	for _, described := range response.Brokers {
-		b := Broker{ID: described.NodeID, Rack: *cmp.Or(described.Rack, new("")), Down: described.IsFenced}
+		b := broker{ID: described.NodeID, Rack: *cmp.Or(described.Rack, new("")), Down: described.IsFenced}
 		if !b.Down {
 			configs, err := c.admin.DescribeBrokerConfigs(ctx, b.ID)
 			b.Down = err != nil || len(configs) == 0

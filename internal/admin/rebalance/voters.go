@@ -84,7 +84,7 @@ func (c *Cluster) checkVoters(ctx context.Context, q quorum, add, remove []int32
 }
 
 // checkRemoval rejects a decommission that would fail at its last step, after all the copying.
-func (c *Cluster) checkRemoval(ctx context.Context, brokers []Broker, ids []int32) error {
+func (c *Cluster) checkRemoval(ctx context.Context, brokers []broker, ids []int32) error {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -102,7 +102,7 @@ func checkMajority(voters, up []int32) error {
 	return nil
 }
 
-func running(brokers []Broker) (ids []int32) {
+func running(brokers []broker) (ids []int32) {
 	for _, b := range brokers {
 		if !b.Down {
 			ids = append(ids, b.ID)

@@ -10,8 +10,8 @@ import (
 	"ringlog/record"
 )
 
-// OriginHeader is added to each replayed record. Its value is TOPIC_ID:PARTITION:LEADER_EPOCH:OFFSET.
-const OriginHeader = "ringlog.salvage"
+// originHeader is added to each replayed record. Its value is TOPIC_ID:PARTITION:LEADER_EPOCH:OFFSET.
+const originHeader = "ringlog.salvage"
 
 // identity names a record of one partition, either by leader epoch and offset, or by producer and sequence number.
 // The checksum tells records apart if a restored disk has repeated those numbers.
@@ -24,7 +24,7 @@ type identity struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksum covers what a replay preserves in any topic: the key, the value and the headers other than OriginHeader.
+// checksum covers what a replay preserves in any topic: the key, the value and the headers other than originHeader.
 func checksum(r *record.Record) (sum uint32) {
 	var length [4]byte
 	add := func(field []byte) {
@@ -37,7 +37,7 @@ func checksum(r *record.Record) (sum uint32) {
 	add(r.Value)
 	headers := r.Headers()
 	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
-		if string(h.Key) != OriginHeader {
+		if string(h.Key) != originHeader {
 			add(h.Key)
 			add(h.Value)
 		}
@@ -58,14 +58,14 @@ func bySequence(batch record.Batch, r *record.Record, sum uint32) (_ identity, o
 	return identity{batch.ProducerID(), int32(batch.ProducerEpoch()), int64(batch.BaseSequence()) + int64(r.OffsetDelta), sum}, batch.HasProducerID() && !batch.Transactional()
 }
 
-// originPrefix begins the OriginHeader of the records from an entry's partition.
+// originPrefix begins the originHeader of the records from an entry's partition.
 func originPrefix(e Entry) string { return fmt.Sprintf("%s:%d:", e.TopicID, e.Partition) }
 
-// byOrigin returns the position from which a record was replayed, if its OriginHeader has the prefix.
+// byOrigin returns the position from which a record was replayed, if its originHeader has the prefix.
 func byOrigin(prefix string, r *record.Record, sum uint32) (_ identity, ok bool) {
 	headers := r.Headers()
 	for h, more := headers.Next(); more; h, more = headers.Next() {
-		if string(h.Key) != OriginHeader {
+		if string(h.Key) != originHeader {
 			continue
 		}
 		position, matches := strings.CutPrefix(string(h.Value), prefix)

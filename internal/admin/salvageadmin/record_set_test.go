@@ -21,7 +21,7 @@ func TestRecordsAtOnePositionDifferByContent(t *testing.T) {
 		var b record.Builder
 		b.Reset(record.BuilderOptions{BaseOffset: 5, LeaderEpoch: 3})
 		b.Append(1, c.key, c.value, c.headers...)
-		b.Append(2, c.key, c.value, append(c.headers, record.Header{Key: []byte(OriginHeader), Value: []byte("id:0:3:5")})...)
+		b.Append(2, c.key, c.value, append(c.headers, record.Header{Key: []byte(originHeader), Value: []byte("id:0:3:5")})...)
 		batch, err := b.Build()
 		if err != nil {
 			t.Fatal(err)

@@ -162,16 +162,16 @@ func (t *target) fetch(ctx context.Context, offset int64) (page []byte, err erro
 	return page, err
 }
 
-// add queues a record with its OriginHeader, after sending the pending ones if it does not fit into their batch.
+// add queues a record with its originHeader, after sending the pending ones if it does not fit into their batch.
 func (t *target) add(ctx context.Context, r Record, originPrefix string) error {
 	t.headers = t.headers[:0]
 	headers := r.Headers()
 	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
-		if string(h.Key) != OriginHeader {
+		if string(h.Key) != originHeader {
 			t.headers = append(t.headers, h)
 		}
 	}
-	t.headers = append(t.headers, record.Header{Key: []byte(OriginHeader), Value: fmt.Appendf(nil, "%s%d:%d", originPrefix, r.Batch.LeaderEpoch(), r.Offset)})
+	t.headers = append(t.headers, record.Header{Key: []byte(originHeader), Value: fmt.Appendf(nil, "%s%d:%d", originPrefix, r.Batch.LeaderEpoch(), r.Offset)})
 	bytes := len(r.Key) + len(r.Value)
 	for _, h := range t.headers {
 		bytes += len(h.Key) + len(h.Value) + 2 // two lengths

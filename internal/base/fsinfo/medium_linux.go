@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ZFSMagic is the type that statfs reports for ZFS.
-const ZFSMagic = 0x2fc12fc1
+// zfsMagic is the type that statfs reports for ZFS.
+const zfsMagic = 0x2fc12fc1
 
 // MediumOf is empty if the file cannot be examined, or if its file system has no stable identity for it.
 func MediumOf(path string) Medium {
@@ -43,7 +43,7 @@ func inodeWords(file *unix.Statx_t, system *unix.Statfs_t) []string {
 		if file.Mask&unix.STATX_SUBVOL != 0 {
 			words = append(words, fmt.Sprint("subvolume=", file.Subvol))
 		}
-	case ZFSMagic:
+	case zfsMagic:
 		if id := system.Fsid.Val; id != [2]int32{} {
 			words = append(words, fmt.Sprintf("dataset=%08x%08x", uint32(id[1]), uint32(id[0])))
 		}

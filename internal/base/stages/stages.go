@@ -96,8 +96,8 @@ func (r *Recorder) IsSlow(took time.Duration) bool {
 	return took >= threshold && threshold > 0
 }
 
-// Timed reports whether the request is timed.
-func (s *Sample) Timed() bool { return s.recorder != nil }
+// timed reports whether the request is timed.
+func (s *Sample) timed() bool { return s.recorder != nil }
 
 // Origin is the client of a request, and what its connection has measured so far.
 type Origin struct {
@@ -125,7 +125,7 @@ func (s *Sample) EndAt(stage Stage, at time.Duration) { s.Ended[stage] = max(s.E
 
 // Finish ends the Response stage, records the sample and resets it. With a connection, it must be called inside Reply.Release.
 func (s *Sample) Finish() {
-	if !s.Timed() {
+	if !s.timed() {
 		return
 	}
 	r, from, now := s.recorder, s.Began, WrittenAt(s.conn)

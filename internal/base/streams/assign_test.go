@@ -151,7 +151,7 @@ func TestFewTasksSpreadOverProcesses(t *testing.T) {
 }
 
 func BenchmarkAssignAfterFailure(b *testing.B) {
-	for _, tasks := range []int{1024, MaxTasks} {
+	for _, tasks := range []int{1024, maxTasks} {
 		b.Run(fmt.Sprint(tasks), func(b *testing.B) {
 			r := stateful(slices.Repeat([]int32{256}, tasks/256)...)
 			members := assigned(r, instances(tasks/64, 4), 2)[4:]

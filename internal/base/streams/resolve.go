@@ -104,8 +104,8 @@ func Resolve(t Topology, partitions func(topic string) int32) (Resolved, error) 
 		total += int64(tasks)
 		r.Subtopologies = append(r.Subtopologies, ResolvedSubtopology{s, tasks})
 	}
-	if total > MaxTasks {
-		return mispartitioned(fmt.Errorf("topology has %d tasks; the limit is %d", total, MaxTasks)), nil
+	if total > maxTasks {
+		return mispartitioned(fmt.Errorf("topology has %d tasks; the limit is %d", total, maxTasks)), nil
 	}
 	for _, s := range r.Subtopologies {
 		for _, topic := range s.StateChangelogTopics {

@@ -28,7 +28,7 @@ func TestResolve(t *testing.T) {
 		"ready":             {func(_ subs, m topics) { m["first"], m["second"], m["store"] = 8, 3, 3 }, " 3 8 8"},
 		"missing source":    {func(_ subs, m topics) { delete(m, "users") }, "status=1"},
 		"wrong changelog":   {func(_ subs, m topics) { m["store"] = 4 }, "status=2"},
-		"too many tasks":    {func(_ subs, m topics) { m["orders"] = MaxTasks / 2 }, "status=2"},
+		"too many tasks":    {func(_ subs, m topics) { m["orders"] = maxTasks / 2 }, "status=2"},
 		"not copartitioned": {func(s subs, _ topics) { s[0].RepartitionSourceTopics[0].Partitions = 5 }, "status=2"},
 		"fixed count": {func(s subs, _ topics) { s[1].RepartitionSourceTopics[0].Partitions, s[0].CopartitionGroups = 5, nil },
 			"status=3 5 5 8 second=5 store=5 first=5"},
@@ -40,7 +40,7 @@ func TestResolve(t *testing.T) {
 		"bad index":       {func(s subs, _ topics) { s[0].CopartitionGroups[0].SourceTopics[0] = -1 }, "invalid"},
 		"sized changelog": {func(s subs, _ topics) { s[0].StateChangelogTopics[0].Partitions = 3 }, "invalid"},
 		"too large": {func(s subs, _ topics) {
-			s[0].StateChangelogTopics[0].Configs = []KeyValue{{Value: strings.Repeat("x", MaxTopologyBytes)}}
+			s[0].StateChangelogTopics[0].Configs = []KeyValue{{Value: strings.Repeat("x", maxTopologyBytes)}}
 		}, "invalid"},
 	} {
 		topology, existing := joinTopology(), topics{"users": 3, "orders": 8}

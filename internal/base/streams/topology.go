@@ -12,11 +12,11 @@ import (
 
 // Limits on a topology. They bound the memory and time that one group takes from its coordinator.
 const (
-	MaxSubtopologies = 2048
-	// MaxTopologyBytes limits Topology.Size.
-	MaxTopologyBytes = 512 << 10
-	// MaxTasks limits the active tasks of all subtopologies together.
-	MaxTasks = 1 << 16
+	maxSubtopologies = 2048
+	// maxTopologyBytes limits Topology.Size.
+	maxTopologyBytes = 512 << 10
+	// maxTasks limits the active tasks of all subtopologies together.
+	maxTasks = 1 << 16
 
 	maxNameBytes = 249
 )
@@ -117,11 +117,11 @@ func (t Topology) Size() int {
 
 // Validate checks the structure and the limits. The caller checks that topic names are legal and authorized.
 func (t Topology) Validate() error {
-	if n := len(t.Subtopologies); n > MaxSubtopologies {
-		return fmt.Errorf("topology has %d subtopologies; the limit is %d", n, MaxSubtopologies)
+	if n := len(t.Subtopologies); n > maxSubtopologies {
+		return fmt.Errorf("topology has %d subtopologies; the limit is %d", n, maxSubtopologies)
 	}
-	if n := t.Size(); n > MaxTopologyBytes {
-		return fmt.Errorf("topology takes %d bytes; the limit is %d", n, MaxTopologyBytes)
+	if n := t.Size(); n > maxTopologyBytes {
+		return fmt.Errorf("topology takes %d bytes; the limit is %d", n, maxTopologyBytes)
 	}
 	for _, name := range t.Topics() {
 		if len(name) > maxNameBytes {
@@ -157,7 +157,7 @@ func (s Subtopology) validate() error {
 		}
 	}
 	for _, topic := range s.RepartitionSourceTopics {
-		if topic.Partitions < 0 || topic.Partitions > MaxTasks {
+		if topic.Partitions < 0 || topic.Partitions > maxTasks {
 			return fmt.Errorf("repartition topic %q has invalid partition count %d", topic.Name, topic.Partitions)
 		}
 	}

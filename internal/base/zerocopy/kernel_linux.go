@@ -55,7 +55,7 @@ func openKernel() (*kernel, error) {
 func checkHugePages() error {
 	mode, _ := os.ReadFile(hugePageSettings + "enabled")
 	size, _ := os.ReadFile(hugePageSettings + "hpage_pmd_size")
-	if len(mode) == 0 || strings.Contains(string(mode), "[never]") || strings.TrimSpace(string(size)) != fmt.Sprint(PageBytes) {
+	if len(mode) == 0 || strings.Contains(string(mode), "[never]") || strings.TrimSpace(string(size)) != fmt.Sprint(pageBytes) {
 		return errors.New("transparent huge pages of 2 MiB are not enabled")
 	}
 	return nil

@@ -7,9 +7,9 @@ import (
 )
 
 func TestPoolsReplaceOnlyTheExposedPage(t *testing.T) {
-	pools := Pools{buffer.NewPool("a", PageBytes), buffer.NewPool("b", PageBytes)}
+	pools := Pools{buffer.NewPool("a", pageBytes), buffer.NewPool("b", pageBytes)}
 	use := func(pool int, expose bool) uint64 {
-		b := pools[pool].TryGet(PageBytes)
+		b := pools[pool].TryGet(pageBytes)
 		defer b.Release()
 		id, bytes := pools.HugePage(b.Bytes())
 		if _, own := pools[pool].HugePage(b.Bytes()); own == 0 {

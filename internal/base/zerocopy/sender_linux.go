@@ -86,14 +86,14 @@ func (s *Sender) nextRun(rest cursor) (bytes int, cached bool) {
 	for piece := range rest.pieces {
 		if _, n := s.splicer.memory.HugePage(piece); n > 0 && (s.inspectable || !s.checked) {
 			run += len(piece)
-		} else if run < RunBytesMin {
+		} else if run < runBytesMin {
 			copied, run = copied+run+len(piece), 0
 		} else {
 			break
 		}
 	}
 	switch {
-	case run < RunBytesMin:
+	case run < runBytesMin:
 		return copied + run, false
 	case copied > 0:
 		return copied, false

@@ -23,14 +23,14 @@ type link struct {
 }
 
 func newSplicer(t *testing.T, pinnedPages int64) (*Splicer, *buffer.Pool) {
-	pool := buffer.NewPool(t.Name(), 8*PageBytes)
-	s, err := New(pool, pinnedPages*PageBytes)
+	pool := buffer.NewPool(t.Name(), 8*pageBytes)
+	s, err := New(pool, pinnedPages*pageBytes)
 	if err != nil {
 		t.Log(err)
 		t.Skip(needsSplice)
 	}
 	t.Cleanup(s.Close)
-	b := pool.TryGet(PageBytes)
+	b := pool.TryGet(pageBytes)
 	defer b.Release()
 	if _, n := pool.HugePage(b.Bytes()); n == 0 {
 		t.Skip(needsSplice)
@@ -92,13 +92,13 @@ func randomBuffer(pool *buffer.Pool, size int, seed byte) *buffer.Buffer {
 // stalledReaderSeesOldBytes sends from a page, reuses it, and only then reads.
 func stalledReaderSeesOldBytes(t *testing.T) bool {
 	s, pool := newSplicer(t, 4)
-	l, b := connect(t, s, "127.0.0.1:0"), randomBuffer(pool, PageBytes, 1)
-	want := bytes.Clone(b.Bytes()[:RunBytesMin])
-	if spliced := l.send(b.Bytes()[:RunBytesMin]); spliced != RunBytesMin {
+	l, b := connect(t, s, "127.0.0.1:0"), randomBuffer(pool, pageBytes, 1)
+	want := bytes.Clone(b.Bytes()[:runBytesMin])
+	if spliced := l.send(b.Bytes()[:runBytesMin]); spliced != runBytesMin {
 		t.Fatalf("%d bytes were spliced", spliced)
 	}
 	b.Release()
-	defer randomBuffer(pool, PageBytes, 2).Release()
+	defer randomBuffer(pool, pageBytes, 2).Release()
 	return bytes.Equal(l.receive(len(want)), want)
 }
 
@@ -110,7 +110,7 @@ func TestAStalledReaderNeverSeesReusedMemory(t *testing.T) {
 
 func TestOnlyLongCachedRunsAreSpliced(t *testing.T) {
 	s, pool := newSplicer(t, 4)
-	huge, small := randomBuffer(pool, 2*PageBytes, 1).Bytes(), randomBuffer(pool, PageBytes/2, 2).Bytes()
+	huge, small := randomBuffer(pool, 2*pageBytes, 1).Bytes(), randomBuffer(pool, pageBytes/2, 2).Bytes()
 	parts := [][]byte{[]byte("header"), huge[:100], nil, []byte("-"), huge[1:20_000], huge[30_000:], small, huge[7:], []byte("trailer")}
 	want := bytes.Join(parts, nil)
 	l := connect(t, s, "127.0.0.1:0")
@@ -118,7 +118,7 @@ func TestOnlyLongCachedRunsAreSpliced(t *testing.T) {
 	received := make(chan []byte)
 	go func() { received <- l.receive(len(want)) }()
 	long := len(parts[4]) + len(parts[5]) + len(parts[7])
-	if spliced := l.send(parts...); spliced > long || spliced < long-2*RunBytesMin {
+	if spliced := l.send(parts...); spliced > long || spliced < long-2*runBytesMin {
 		t.Errorf("%d bytes were spliced, want about %d", spliced, long)
 	}
 	if !bytes.Equal(<-received, want) {
@@ -130,19 +130,19 @@ func TestUnreadPagesCountAgainstTheLimit(t *testing.T) {
 	s, pool := newSplicer(t, 2)
 	var links []*link
 	for i := range 3 {
-		l, b := connect(t, s, "127.0.0.1:0"), randomBuffer(pool, PageBytes, 1)
-		if spliced := l.send(b.Bytes()[:RunBytesMin]); (spliced > 0) != (i < 2) {
+		l, b := connect(t, s, "127.0.0.1:0"), randomBuffer(pool, pageBytes, 1)
+		if spliced := l.send(b.Bytes()[:runBytesMin]); (spliced > 0) != (i < 2) {
 			t.Errorf("stalled reader %d: %d bytes were spliced", i, spliced)
 		}
 		b.Release()
 		links = append(links, l)
 	}
 	_ = links[0].out.Close() // the peer's receive queue still holds the page
-	if s.pins.scan(); s.pins.count() != 2 || s.LimitedBytes() != RunBytesMin {
+	if s.pins.scan(); s.pins.count() != 2 || s.LimitedBytes() != runBytesMin {
 		t.Errorf("%d pages are pinned and %d bytes were limited", s.pins.count(), s.LimitedBytes())
 	}
 	_ = links[0].in.Close()
-	links[1].receive(RunBytesMin)
+	links[1].receive(runBytesMin)
 	for s.pins.count() > 0 { // until the acknowledgement arrives
 		s.pins.scan()
 	}
@@ -152,13 +152,13 @@ func TestASocketThatCannotBeInspectedIsCopiedTo(t *testing.T) {
 	s, pool := newSplicer(t, 2)
 	l := connect(t, s, "127.0.0.1:0")
 	l.sender = s.NewSender(l.out.LocalAddr(), l.out.LocalAddr())
-	if spliced := l.send(randomBuffer(pool, PageBytes, 1).Bytes()[:RunBytesMin]); spliced > 0 {
+	if spliced := l.send(randomBuffer(pool, pageBytes, 1).Bytes()[:runBytesMin]); spliced > 0 {
 		t.Errorf("%d bytes were spliced", spliced)
 	}
 }
 
 func TestCloseWaitsForABackgroundScan(t *testing.T) {
-	s, err := New(nil, PageBytes)
+	s, err := New(nil, pageBytes)
 	if err != nil {
 		t.Skip(needsSplice)
 	}

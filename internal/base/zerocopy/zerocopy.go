@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// PageBytes is the size of a huge page.
-	PageBytes = 2 << 20
-	// RunBytesMin is the shortest run of cached bytes that is worth the additional system calls and a new page.
+	// pageBytes is the size of a huge page.
+	pageBytes = 2 << 20
+	// runBytesMin is the shortest run of cached bytes that is worth the additional system calls and a new page.
 	// Four consumers that fetch 64 KiB at a time cost about 6 % more CPU with splicing than with copying.
-	RunBytesMin = 128 << 10
+	runBytesMin = 128 << 10
 )
 
 // Splicer holds what all connections share. It is safe for concurrent use.
@@ -39,7 +39,7 @@ func New(memory Memory, pinnedBytesMax int64) (*Splicer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Splicer{memory: memory, kernel: k, pins: newPins(int(pinnedBytesMax/PageBytes), k.queued)}, nil
+	return &Splicer{memory: memory, kernel: k, pins: newPins(int(pinnedBytesMax/pageBytes), k.queued)}, nil
 }
 
 // Close releases the descriptors. No Sender may be in use.
@@ -52,7 +52,7 @@ func (s *Splicer) Close() {
 // PinnedBytes is the size of the pages that sockets may still refer to.
 func (s *Splicer) PinnedBytes() int64 {
 	s.pins.reclaim()
-	return int64(s.pins.count()) * PageBytes
+	return int64(s.pins.count()) * pageBytes
 }
 
 // LimitedBytes counts the bytes that were copied because the limit of pinned memory was reached or no pipe was available.

@@ -176,7 +176,7 @@ func TestObjectiveAtAFixedRate(t *testing.T) {
 		runs := Runs{healthyRun(), healthyRun()}
 		arrange(&runs[1].Produce)
 		runs.SetObjective(5 * time.Millisecond)
-		if title, err := runs.Verdicts()[0].Title, runs.RequireObjective(); !strings.HasPrefix(title, want) || (err == nil) != (want == "SUSTAINED") {
+		if title, err := runs.verdicts()[0].Title, runs.RequireObjective(); !strings.HasPrefix(title, want) || (err == nil) != (want == "SUSTAINED") {
 			t.Errorf("want %s: %s, %v", want, title, err)
 		}
 	}
@@ -184,7 +184,7 @@ func TestObjectiveAtAFixedRate(t *testing.T) {
 	for _, p := range parts {
 		p.Runs.SetObjective(2 * time.Millisecond)
 	}
-	if merged, err := Merge(parts); !errors.Is(merged.Runs.RequireObjective(), ErrObjectiveMissed) {
+	if merged, err := Merge(parts); !errors.Is(merged.Runs.RequireObjective(), errObjectiveMissed) {
 		t.Errorf("the merged run met the bound: %v", err)
 	}
 	parts[1].Runs.SetObjective(time.Second)

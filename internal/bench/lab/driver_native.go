@@ -56,7 +56,7 @@ func (nativeDriver) Produce(ctx context.Context, job Job) error {
 			}
 		})
 	}
-	if err = job.Generate(ctx, senders); err != nil && !errors.Is(err, ErrOverloaded) {
+	if err = job.Generate(ctx, senders); err != nil && !errors.Is(err, errOverloaded) {
 		cancel() // Close would wait for the outstanding records
 	}
 	return err

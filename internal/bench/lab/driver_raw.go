@@ -8,8 +8,8 @@ import (
 	"ringlog/perf"
 )
 
-// ErrOverloaded means that an open-loop run fell too far behind its schedule to finish it.
-var ErrOverloaded = errors.New("the offered rate was not sustained")
+// errOverloaded means that an open-loop run fell too far behind its schedule to finish it.
+var errOverloaded = errors.New("the offered rate was not sustained")
 
 // rawDriver sends pre-encoded Kafka requests, so that the generator uses little CPU.
 type rawDriver struct{ kafkaTopics }
@@ -25,7 +25,7 @@ func rawLoad(job *Job) perf.Load {
 
 func rawOutcome(report perf.Report, err error) error {
 	if err == nil && report.UnsentRequests > 0 {
-		return fmt.Errorf("%w: %d requests were not sent", ErrOverloaded, report.UnsentRequests)
+		return fmt.Errorf("%w: %d requests were not sent", errOverloaded, report.UnsentRequests)
 	}
 	return err
 }

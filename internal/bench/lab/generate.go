@@ -171,7 +171,7 @@ func (p *producer) run(ctx context.Context, start time.Time) error {
 			retired++
 			continue
 		case p.Length > 0 && now.Sub(start) > p.Length+catchUpMax:
-			return ErrOverloaded
+			return errOverloaded
 		}
 		p.fill(s)
 		if s.since.After(now) {

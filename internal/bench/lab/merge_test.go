@@ -71,6 +71,6 @@ func TestOneMissedWorkerIsAMiss(t *testing.T) {
 	parts := threeWorkers()
 	parts[2].Runs[0].Produce.RecordsPerSecond = 92
 	if report, err := Merge(parts); err != nil || report.RequireSustained() == nil {
-		t.Errorf("%+v, %v", report.Runs.Verdicts(), err)
+		t.Errorf("%+v, %v", report.Runs.verdicts(), err)
 	}
 }

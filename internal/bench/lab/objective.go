@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ErrObjectiveMissed means that a run at a fixed rate did not stay within its latency bound.
-var ErrObjectiveMissed = errors.New("the offered rate was not sustained within --max-p99")
+// errObjectiveMissed means that a run at a fixed rate did not stay within its latency bound.
+var errObjectiveMissed = errors.New("the offered rate was not sustained within --max-p99")
 
 // Objective is a bound on the produce p99 of a run at a fixed rate.
 type Objective struct {
@@ -38,7 +38,7 @@ func (r Result) missedObjective() bool { return r.Objective.MaxP99Micros > 0 && 
 // RequireObjective fails if a run missed its objective. A run that failed has an error of its own.
 func (runs Runs) RequireObjective() error {
 	if missed := runs.succeeded().Filter(Result.missedObjective); len(missed) > 0 {
-		return fmt.Errorf("%w in %d of %d run(s)", ErrObjectiveMissed, len(missed), len(runs))
+		return fmt.Errorf("%w in %d of %d run(s)", errObjectiveMissed, len(missed), len(runs))
 	}
 	return nil
 }

@@ -23,13 +23,13 @@ func (r Report) Page(extra ...chart.Section) chart.Page {
 	r.Runs = r.Runs.forDisplay()
 	overview := chart.Section{Title: "Overview", Tables: []chart.Table{r.Runs.Overview()},
 		Text:   []string{"Figures are the median [minimum..maximum] over runs. " + legend},
-		Charts: nonEmpty(r.Runs.ThroughputPlot(), r.Runs.bars("Produce latency, log scale", p99, true), r.Runs.LoadPlot())}
+		Charts: nonEmpty(r.Runs.throughputPlot(), r.Runs.bars("Produce latency, log scale", p99, true), r.Runs.loadPlot())}
 	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{conclusions, overview}, extra...)}
 	for _, runs := range r.Runs.ByWorkload() {
 		w := runs[0].Workload
 		page.Sections = append(page.Sections, chart.Section{Title: w.Title(),
 			Text: append(runs.Remarks(), runs.ConditionLines()...), Tables: []chart.Table{runs.Details()},
-			Charts: nonEmpty(runs.timeline("Throughput", throughput), runs.PercentilePlot(), runs.timeline("Produce latency", p99),
+			Charts: nonEmpty(runs.timeline("Throughput", throughput), runs.percentilePlot(), runs.timeline("Produce latency", p99),
 				runs.percentiles("End-to-end latency", func(r Result) Flow { return r.Consume }), runs.timeline("Broker CPU", brokerCPU))})
 	}
 	page.Sections = append(page.Sections, chart.Section{Title: "Environment", Text: append([]string{"Generator: " + r.Machine()}, r.Notes...)})
@@ -49,8 +49,8 @@ func (runs Runs) point(x float64, m metric) []chart.Point {
 	return []chart.Point{{X: x, Y: median(values), Low: values[0], High: values[len(values)-1]}}
 }
 
-// ThroughputPlot compares the systems on the closed-loop workloads.
-func (runs Runs) ThroughputPlot() chart.Chart {
+// throughputPlot compares the systems on the closed-loop workloads.
+func (runs Runs) throughputPlot() chart.Chart {
 	return runs.Filter(func(r Result) bool { return r.Workload.Rate == 0 }).bars("Throughput", throughput, false)
 }
 
@@ -71,8 +71,8 @@ func (runs Runs) bars(title string, m metric, log bool) chart.Chart {
 	return c
 }
 
-// LoadPlot shows p99 against the offered rate, for workloads that ran at several rates.
-func (runs Runs) LoadPlot() chart.Chart {
+// loadPlot shows p99 against the offered rate, for workloads that ran at several rates.
+func (runs Runs) loadPlot() chart.Chart {
 	c := chart.Chart{Title: "Produce latency against offered load", XLabel: "offered records/s", YLabel: p99.name, LogY: true}
 	name := func(r Result) string { return r.Label + ", " + r.Workload.Name }
 	for _, line := range runs.Filter(func(r Result) bool { return r.Workload.Rate > 0 }).groupBy(name) {
@@ -103,8 +103,8 @@ func (runs Runs) timeline(title string, m metric) chart.Chart {
 	return c
 }
 
-// PercentilePlot shows the produce latency of one workload, from each system's merged histograms.
-func (runs Runs) PercentilePlot() chart.Chart {
+// percentilePlot shows the produce latency of one workload, from each system's merged histograms.
+func (runs Runs) percentilePlot() chart.Chart {
 	return runs.percentiles("Produce latency", func(r Result) Flow { return r.Produce })
 }
 

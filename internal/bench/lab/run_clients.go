@@ -32,7 +32,7 @@ func (r *run) start(ctx context.Context, method func(context.Context, Job) error
 	job.started = started
 	r.workers.Go(func() {
 		err := method(ctx, job)
-		if err != nil && !errors.Is(err, ErrOverloaded) {
+		if err != nil && !errors.Is(err, errOverloaded) {
 			r.fail(err)
 		}
 		done <- err
@@ -115,7 +115,7 @@ func (r *run) startProducers(ctx context.Context) (finish func()) {
 		r.job.PIDs = []int{pid}
 	}
 	return func() {
-		if errors.Is(await(ctx, r, "acknowledgements", timeout+job.Timeout, done), ErrOverloaded) {
+		if errors.Is(await(ctx, r, "acknowledgements", timeout+job.Timeout, done), errOverloaded) {
 			r.result.Notes = append(r.result.Notes, "overdue records were never sent, so latencies are lower bounds")
 		}
 	}

@@ -58,7 +58,7 @@ func (r *run) summarise() {
 	result.Produce, result.Consume, result.Scan = r.produce.result(seconds), r.consume.result(seconds), r.scan.result(seconds)
 	result.Lateness = r.job.lateness.result(seconds).Latency
 	if r.job.Producers > 0 && result.Produce.RecordsPerSecond < keepsUpShare*r.job.Rate {
-		result.Notes = append(result.Notes, ErrOverloaded.Error())
+		result.Notes = append(result.Notes, errOverloaded.Error())
 	}
 	if float64(result.Consume.Records) < 0.95*float64(result.Produce.Records)*float64(r.job.Groups) {
 		result.Notes = append(result.Notes, "consumers fell behind, so end-to-end latencies are lower bounds")

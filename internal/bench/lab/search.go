@@ -22,24 +22,24 @@ const (
 	closeShare = 0.99
 )
 
-// Search bounds a search. Its fields are like searchStepsMax, searchPrecision and firstStride, which Saturate uses.
-type Search struct {
+// search bounds a search. Its fields are like searchStepsMax, searchPrecision and firstStride, which Saturate uses.
+type search struct {
 	StepsMax               int
 	Precision, FirstStride float64
 }
 
-// ErrNoSustainedRate means that every paced run of a search failed its conditions.
-var ErrNoSustainedRate = errors.New("no offered rate was sustained")
+// errNoSustainedRate means that every paced run of a search failed its conditions.
+var errNoSustainedRate = errors.New("no offered rate was sustained")
 
 // Saturate returns the paced run with the highest rate that producers and consumers sustained,
 // and that meets all conditions. run measures one offered rate, where 0 is unpaced.
 // If run fails, Saturate returns the best run until then.
 func Saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (Result, error) {
-	return Search{searchStepsMax, searchPrecision, firstStride}.Saturate(run, conditions...)
+	return search{searchStepsMax, searchPrecision, firstStride}.saturate(run, conditions...)
 }
 
-// Saturate is the function of that name within the bounds of s.
-func (s Search) Saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (best Result, _ error) {
+// saturate is the function of that name within the bounds of s.
+func (s search) saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (best Result, _ error) {
 	unpaced, err := run(0)
 	if err != nil {
 		return best, err
@@ -61,7 +61,7 @@ func (s Search) Saturate(run func(rate float64) (Result, error), conditions ...f
 		b.stride = min(b.stride*b.stride, strideMax)
 	}
 	if b.passed == 0 {
-		return best, ErrNoSustainedRate
+		return best, errNoSustainedRate
 	}
 	return best, nil
 }

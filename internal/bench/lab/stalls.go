@@ -50,9 +50,9 @@ func (r *Result) takeLongestStall(all stalladmin.Result, topic string, ageSecond
 	}
 }
 
-// LongestStalls describes the longest stall of each system that recorded one, for workloads with a fixed rate.
+// longestStalls describes the longest stall of each system that recorded one, for workloads with a fixed rate.
 // A closed loop queues by design.
-func (runs Runs) LongestStalls() (lines []string) {
+func (runs Runs) longestStalls() (lines []string) {
 	runs = runs.succeeded().Filter(func(r Result) bool { return r.Workload.Rate > 0 })
 	for _, row := range runs.ByWorkload() {
 		for _, system := range row.ByLabel() {

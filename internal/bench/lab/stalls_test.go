@@ -29,7 +29,7 @@ func TestLongestStallIsFromTheMeasuredPeriod(t *testing.T) {
 		{Workload: Workload{Name: "closed loop"}, Label: "ringlog", LongestStall: &all[1]},
 		{Workload: w, Label: "kafka"},
 	}
-	if got := runs.LongestStalls(); !slices.Equal(got, []string{"w at 100/s, ringlog: longest stall 250 ms on broker 0, device (100 %), during deletion"}) {
+	if got := runs.longestStalls(); !slices.Equal(got, []string{"w at 100/s, ringlog: longest stall 250 ms on broker 0, device (100 %), during deletion"}) {
 		t.Errorf("%q", got)
 	}
 }

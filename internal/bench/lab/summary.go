@@ -204,5 +204,5 @@ const legend = "Unless labelled otherwise, MB/s counts uncompressed values, and 
 
 // Remarks returns the text that goes with the Details of one workload's runs.
 func (runs Runs) Remarks() []string {
-	return slices.Concat([]string{runs.Caption(), legend}, runs.LongestStalls(), runs.keptTopics(), runs.OtherWarnings())
+	return slices.Concat([]string{runs.Caption(), legend}, runs.longestStalls(), runs.keptTopics(), runs.OtherWarnings())
 }

@@ -67,7 +67,7 @@ func FindMaxRate(w Workload, maxP99 time.Duration, run func(step int, w Workload
 		return result, err
 	}
 	best, err := Saturate(measure, answer.withinBound)
-	if errors.Is(err, ErrNoSustainedRate) {
+	if errors.Is(err, errNoSustainedRate) {
 		err = nil
 	}
 	for _, share := range curveShares {
@@ -229,7 +229,7 @@ func (m MaxRate) describeInstability() string {
 func (r Report) Conclusions() chart.Section {
 	section := chart.Section{Title: "Verdict"}
 	if len(r.MaxRates) == 0 {
-		section.Callouts = r.Runs.Verdicts()
+		section.Callouts = r.Runs.verdicts()
 	}
 	for _, m := range r.MaxRates {
 		section.Callouts = append(section.Callouts, qualified(m.callout(r.Runs), m.Conditions))
@@ -252,10 +252,10 @@ func (r Report) Featured() Runs {
 func (r Report) requireMaxRates() error {
 	for _, m := range r.MaxRates {
 		if m.Best == nil {
-			return fmt.Errorf("%q: %w", m.Workload, ErrNoSustainedRate)
+			return fmt.Errorf("%q: %w", m.Workload, errNoSustainedRate)
 		}
 		if m.MissedBelow != nil {
-			return fmt.Errorf("%q: %w: %s", m.Workload, ErrOverloaded, m.describeInstability())
+			return fmt.Errorf("%q: %w: %s", m.Workload, errOverloaded, m.describeInstability())
 		}
 	}
 	return nil

@@ -59,7 +59,7 @@ func TestMaxRateSaysWhenItHasNoAnswer(t *testing.T) {
 	if title := m.callout(runs).Title; err != nil || m.Best != nil || title != "NO RATE SUSTAINED with p99 up to 0.9 ms" {
 		t.Errorf("%s: %+v, %v", title, m, err)
 	}
-	if err := (Report{MaxRates: []MaxRate{m}, Runs: runs}).RequireSustained(); !errors.Is(err, ErrNoSustainedRate) {
+	if err := (Report{MaxRates: []MaxRate{m}, Runs: runs}).RequireSustained(); !errors.Is(err, errNoSustainedRate) {
 		t.Error(err)
 	}
 	broken := errors.New("broken")
@@ -83,7 +83,7 @@ func TestAMissBelowTheMaxRateFailsTheSweep(t *testing.T) {
 		return r, err
 	})
 	err := Report{MaxRates: []MaxRate{m}, Runs: runs}.RequireSustained()
-	if title := m.callout(runs).Title; !errors.Is(err, ErrOverloaded) || title != "UNSTABLE: 99,000 records/s passed, but a later run missed 49,500" {
+	if title := m.callout(runs).Title; !errors.Is(err, errOverloaded) || title != "UNSTABLE: 99,000 records/s passed, but a later run missed 49,500" {
 		t.Errorf("%s: %v", title, err)
 	}
 }

@@ -10,7 +10,7 @@ func TestSlowestSustainedRoundHasTheHighestP99(t *testing.T) {
 		return Result{Workload: Workload{Rate: 1000, Producers: 1}, Sample: Sample{Seconds: 1, Produce: Flow{RecordsPerSecond: rate}},
 			Verdict: &RunVerdict{Outcome: Sustained, RecordsPerSecond: rate, P99Micros: p99Micros}}
 	}
-	if title := (Runs{round(999, 2000), round(1000, 444_000)}).Verdicts()[0].Title; !strings.Contains(title, "p99 444 ms") {
+	if title := (Runs{round(999, 2000), round(1000, 444_000)}).verdicts()[0].Title; !strings.Contains(title, "p99 444 ms") {
 		t.Error(title)
 	}
 }

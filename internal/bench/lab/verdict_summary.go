@@ -37,7 +37,7 @@ func (r Report) RequireSustained() error {
 		return r.requireMaxRates()
 	}
 	if missed := r.Runs.Missed(); len(missed) > 0 {
-		return fmt.Errorf("%w in %d of %d run(s)", ErrOverloaded, len(missed), len(r.Runs))
+		return fmt.Errorf("%w in %d of %d run(s)", errOverloaded, len(missed), len(r.Runs))
 	}
 	if !slices.ContainsFunc(r.Runs, func(run Result) bool { return run.Workload.Paced() }) {
 		return errors.New("no run had a rate to sustain: set one with --rate")
@@ -45,8 +45,8 @@ func (r Report) RequireSustained() error {
 	return nil
 }
 
-// Verdicts has one entry for each workload, rate and system. Of several rounds it shows the worst.
-func (runs Runs) Verdicts() (verdicts []chart.Callout) {
+// verdicts has one entry for each workload, rate and system. Of several rounds it shows the worst.
+func (runs Runs) verdicts() (verdicts []chart.Callout) {
 	verdicts, runs = runs.splitEnded()
 	for _, workload := range runs.ByWorkload() {
 		for _, rounds := range workload.ByLabel() {

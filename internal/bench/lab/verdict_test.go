@@ -111,7 +111,7 @@ func TestOneMissedRoundIsAMiss(t *testing.T) {
 	if got := report.Page().Sections[0].Callouts; len(got) != 1 || got[0].Title != "NOT SUSTAINED: 10,000 of 20,000 records/s" {
 		t.Errorf("got %+v", got)
 	}
-	if err := report.RequireSustained(); !errors.Is(err, ErrOverloaded) {
+	if err := report.RequireSustained(); !errors.Is(err, errOverloaded) {
 		t.Errorf("with a miss: %v", err)
 	}
 	if err := (Report{Runs: Runs{hit, unpaced}}).RequireSustained(); err != nil {

@@ -17,7 +17,7 @@ import (
 
 // Errors of a call. After ErrFenced, as after a connection error, the request may have been carried out.
 var (
-	ErrNoBroker    = errors.New("no such broker in the cluster")
+	errNoBroker    = errors.New("no such broker in the cluster")
 	ErrFenced      = errors.New("the broker is fenced")
 	ErrUnsupported = errors.New("the node runs an older release; finish the upgrade")
 	ErrStarting    = errors.New("the broker is starting")
@@ -141,7 +141,7 @@ func Rejected(err error) bool { return errors.As(err, new(peer.Rejection)) }
 
 func (e *Endpoint) send(ctx context.Context, node int32, m *Method, request []byte) ([]byte, error) {
 	if e.Send == nil {
-		return nil, fmt.Errorf("calling node %d: %w", node, ErrNoBroker)
+		return nil, fmt.Errorf("calling node %d: %w", node, errNoBroker)
 	}
 	if m.flags&anyNode == 0 {
 		replaced, err := e.checkBroker(node)
@@ -157,7 +157,7 @@ func (e *Endpoint) send(ctx context.Context, node int32, m *Method, request []by
 	if err != nil && m.flags&readOnly != 0 && ctx.Err() == nil && !Rejected(err) && !errors.Is(err, ErrUnsupported) {
 		response, err = e.Send(ctx, node, m.Name, request)
 	}
-	if cause := context.Cause(ctx); err != nil && (errors.Is(cause, ErrFenced) || errors.Is(cause, ErrNoBroker)) {
+	if cause := context.Cause(ctx); err != nil && (errors.Is(cause, ErrFenced) || errors.Is(cause, errNoBroker)) {
 		err = cause
 	}
 	return response, err
@@ -167,7 +167,7 @@ func (e *Endpoint) send(ctx context.Context, node int32, m *Method, request []by
 func (e *Endpoint) checkBroker(node int32) (replaced <-chan struct{}, err error) {
 	image, replaced := e.WatchImage()
 	if b, ok := image.Broker(node); !ok {
-		return nil, fmt.Errorf("calling node %d: %w", node, ErrNoBroker)
+		return nil, fmt.Errorf("calling node %d: %w", node, errNoBroker)
 	} else if b.Fenced {
 		return nil, fmt.Errorf("calling node %d: %w", node, ErrFenced)
 	}

@@ -114,11 +114,11 @@ func TestEveryNodeIsInOneResult(t *testing.T) {
 		if !maps.Equal(responses, map[int32]string{1: "0 false", 2: "1 true"}) || len(r.sent) != 1 {
 			r.Fatalf("responses %v after sending %q", responses, r.sent)
 		}
-		r.expect(failures[3], ErrNoBroker)
-		r.expect(failures[meta.NoLeader], ErrNoBroker)
+		r.expect(failures[3], errNoBroker)
+		r.expect(failures[meta.NoLeader], errNoBroker)
 		r.near.Send = nil
 		_, err := stub.Call(r.Context(), 2, 0)
-		r.expect(err, ErrNoBroker)
+		r.expect(err, errNoBroker)
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 // Kafka's login modules.
 const (
 	PlainModule = "org.apache.kafka.common.security.plain.PlainLoginModule"
-	ScramModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
+	scramModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
 	OAuthModule = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
 )
 

@@ -83,7 +83,7 @@ func readFile(t *testing.T, text, variable string) (File, error) {
 
 func TestFileSections(t *testing.T) {
 	file, err := readFile(t, "\uFEFF// users\r\nKafkaServer {\r\n"+
-		ScramModule+` required user_c="scram";`+PlainModule+` required user_a="${secret}" // user_b="old"`+"\r\n;"+
+		scramModule+` required user_c="scram";`+PlainModule+` required user_a="${secret}" // user_b="old"`+"\r\n;"+
 		PlainModule+` sufficient user_a="second" user_d=w*rd; };
 		outside.KafkaServer { `+PlainModule+` required user_e="${{x}}"; };
 		/* inside.KafkaServer { M required; }; */ KafkaClient { M required username="u"; };`,

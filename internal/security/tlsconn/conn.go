@@ -106,14 +106,14 @@ func (c *Conn) Close() error {
 	return c.socket.Close()
 }
 
-// BuffersWriter is a connection with its own way to write a list of buffers, which it consumes.
-type BuffersWriter interface {
+// buffersWriter is a connection with its own way to write a list of buffers, which it consumes.
+type buffersWriter interface {
 	WriteBuffers(parts *net.Buffers) (int64, error)
 }
 
 // WriteBuffers is parts.WriteTo(w), which for a Conn would write each part as a record of its own.
 func WriteBuffers(w io.Writer, parts *net.Buffers) (int64, error) {
-	if own, ok := w.(BuffersWriter); ok {
+	if own, ok := w.(buffersWriter); ok {
 		return own.WriteBuffers(parts)
 	}
 	c, ok := w.(*Conn)

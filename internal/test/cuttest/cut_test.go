@@ -244,7 +244,7 @@ func (s *story) recover() error {
 }
 
 // compare holds what was found of a log against its ledger, which adopts it.
-func (s *story) compare(l *Ledger) error {
+func (s *story) compare(l *ledger) error {
 	c, there := s.found[l.ID]
 	switch {
 	case !there && l.Deleted == Never && l.Created == Done:
@@ -347,8 +347,8 @@ func (s *story) retry() error {
 }
 
 // alive returns the ledgers of logs that are there.
-func (u *user) alive() []*Ledger {
-	var alive []*Ledger
+func (u *user) alive() []*ledger {
+	var alive []*ledger
 	for _, l := range u.ledgers {
 		if l.Deleted != Done {
 			alive = append(alive, l)

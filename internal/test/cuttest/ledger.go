@@ -18,20 +18,20 @@ const (
 	Done           // answered: it has happened for ever
 )
 
-// Placed is a batch and its offset.
-type Placed struct {
+// placed is a batch and its offset.
+type placed struct {
 	Base  int64
 	Batch *Batch
 }
 
-func (p Placed) end() int64 { return p.Base + int64(p.Batch.records) }
+func (p placed) end() int64 { return p.Base + int64(p.Batch.records) }
 
 // noCut is the value of Ledger.cut while no truncation is under way.
 const noCut = -1
 
-// Ledger is what the user of one log was told, and what it may therefore expect
+// ledger is what the user of one log was told, and what it may therefore expect
 // after a power cut. It belongs to one goroutine at a time.
-type Ledger struct {
+type ledger struct {
 	ID      engine.LogID
 	Label   string
 	Relaxed bool // flush.messages > 1: an acknowledgement promises nothing here, a durable end does
@@ -44,7 +44,7 @@ type Ledger struct {
 	end             int64 // where the next batch goes
 	cut             int64 // the truncation under way, or noCut
 
-	placed []Placed            // those whose offset is known, ascending
+	placed []placed            // those whose offset is known, ascending
 	sent   map[uint32][]*Batch // all, by CRC
 	made   int                 // how many
 	fresh  int                 // an older one that is not in placed must never be seen again
@@ -53,13 +53,13 @@ type Ledger struct {
 	sequence int32
 }
 
-// NewLedger starts the ledger of a log that is about to be created.
-func NewLedger(id engine.LogID, label string) *Ledger {
-	return &Ledger{ID: id, Label: label, cut: noCut, sent: map[uint32][]*Batch{}}
+// newLedger starts the ledger of a log that is about to be created.
+func newLedger(id engine.LogID, label string) *ledger {
+	return &ledger{ID: id, Label: label, cut: noCut, sent: map[uint32][]*Batch{}}
 }
 
-// Make makes the next batch of the log's producer.
-func (l *Ledger) Make(nowMillis int64) *Batch {
+// make makes the next batch of the log's producer.
+func (l *ledger) make(nowMillis int64) *Batch {
 	b := newBatch(l.ID, l.made, l.producer, l.sequence, nowMillis)
 	l.made++
 	l.sequence += b.records
@@ -69,36 +69,36 @@ func (l *Ledger) Make(nowMillis int64) *Batch {
 
 // Acknowledge notes that b was answered with success. Batches are answered in
 // the order in which they were made.
-func (l *Ledger) Acknowledge(b *Batch, base int64) error {
+func (l *ledger) Acknowledge(b *Batch, base int64) error {
 	if base != l.end {
 		return fmt.Errorf("batch %d of %s is answered with offset %d, the log ends at %d", b.number, l.Label, base, l.end)
 	}
-	l.place(Placed{base, b})
+	l.place(placed{base, b})
 	if !l.Relaxed {
 		l.must = l.end
 	}
 	return nil
 }
 
-func (l *Ledger) place(p Placed) {
+func (l *ledger) place(p placed) {
 	l.placed = append(l.placed, p)
 	l.end = p.end()
 }
 
 // Observe takes what the log publishes of itself: readers have seen it.
-func (l *Ledger) Observe(f engine.Frontiers) {
+func (l *ledger) Observe(f engine.Frontiers) {
 	l.start = max(l.start, f.Start)
 	l.must = max(l.must, f.Durable)
 }
 
-// AskStart notes that the start is going to be raised, GotStart that it was.
-func (l *Ledger) AskStart(offset int64) { l.startMax = max(l.startMax, offset) }
+// askStart notes that the start is going to be raised, gotStart that it was.
+func (l *ledger) askStart(offset int64) { l.startMax = max(l.startMax, offset) }
 
-// GotStart notes that the start was raised.
-func (l *Ledger) GotStart(offset int64) { l.start = max(l.start, offset) }
+// gotStart notes that the start was raised.
+func (l *ledger) gotStart(offset int64) { l.start = max(l.start, offset) }
 
-// Cuttable returns a random batch boundary that the log can be truncated to.
-func (l *Ledger) Cuttable(draw func(int) int) (offset int64, ok bool) {
+// cuttable returns a random batch boundary that the log can be truncated to.
+func (l *ledger) cuttable(draw func(int) int) (offset int64, ok bool) {
 	if len(l.placed) == 0 {
 		return 0, false
 	}
@@ -106,12 +106,12 @@ func (l *Ledger) Cuttable(draw func(int) int) (offset int64, ok bool) {
 	return p.Base, p.Base >= l.start
 }
 
-// AskCut notes that a truncation is under way; nothing may be in flight.
-func (l *Ledger) AskCut(offset int64) { l.cut = offset }
+// askCut notes that a truncation is under way; nothing may be in flight.
+func (l *ledger) askCut(offset int64) { l.cut = offset }
 
-// GotCut notes that everything at and above the cut is gone for ever, or, if
+// gotCut notes that everything at and above the cut is gone for ever, or, if
 // refused, that nothing was cut.
-func (l *Ledger) GotCut(refused bool) {
+func (l *ledger) gotCut(refused bool) {
 	cut := l.cut
 	l.cut = noCut
 	if refused {
@@ -129,7 +129,7 @@ func (l *Ledger) GotCut(refused bool) {
 
 // resume lets the producer go on behind the last batch that is there, or be
 // another one.
-func (l *Ledger) resume() {
+func (l *ledger) resume() {
 	if n := len(l.placed); n > 0 {
 		last := l.placed[n-1].Batch
 		l.producer, l.sequence = last.producer, last.sequence+last.records
@@ -138,8 +138,8 @@ func (l *Ledger) resume() {
 	l.producer, l.sequence = l.producer+1, 0
 }
 
-// Identify returns the batch that was read, which must be one that was made.
-func (l *Ledger) Identify(read record.Batch) (*Batch, error) {
+// identify returns the batch that was read, which must be one that was made.
+func (l *ledger) identify(read record.Batch) (*Batch, error) {
 	if err := read.Check(); err != nil {
 		return nil, fmt.Errorf("what is served at %d of %s is no whole batch: %w", read.BaseOffset(), l.Label, err)
 	}
@@ -153,7 +153,7 @@ func (l *Ledger) Identify(read record.Batch) (*Batch, error) {
 
 // Check compares what a start found, all of it, with what must be there and
 // what may be.
-func (l *Ledger) Check(f engine.Frontiers, found []Placed) error {
+func (l *ledger) Check(f engine.Frontiers, found []placed) error {
 	if highest := max(l.start, l.startMax); f.Start < l.start || f.Start > highest && !l.Retains {
 		return fmt.Errorf("%s begins at %d, expected in [%d, %d]", l.Label, f.Start, l.start, highest)
 	}
@@ -185,7 +185,7 @@ func (l *Ledger) Check(f engine.Frontiers, found []Placed) error {
 
 // checkPlaced compares batch by batch: what was known to be somewhere is there
 // or nowhere, and nothing comes back.
-func (l *Ledger) checkPlaced(found []Placed) error {
+func (l *ledger) checkPlaced(found []placed) error {
 	known := make(map[*Batch]int64, len(l.placed))
 	for _, p := range l.placed {
 		known[p.Batch] = p.Base
@@ -208,9 +208,9 @@ func (l *Ledger) checkPlaced(found []Placed) error {
 
 // Adopt makes what a start published the new truth: it was shown to readers,
 // and what it did not find must never come back.
-func (l *Ledger) Adopt(f engine.Frontiers, found []Placed) {
+func (l *ledger) Adopt(f engine.Frontiers, found []placed) {
 	l.Created, l.Deleted = Done, Never
-	l.placed = append([]Placed(nil), found...)
+	l.placed = append([]placed(nil), found...)
 	l.start, l.startMax = f.Start, f.Start
 	l.must, l.end, l.cut = f.Next, f.Next, noCut
 	l.fresh = l.made
@@ -222,7 +222,7 @@ const remembered = 5
 
 // Retries returns the batches that can be sent again: each must be answered
 // with its offset and not appended.
-func (l *Ledger) Retries() []Placed {
+func (l *ledger) Retries() []placed {
 	from := len(l.placed)
 	for from > 0 && len(l.placed)-from < remembered && l.placed[from-1].Batch.producer == l.producer {
 		from--

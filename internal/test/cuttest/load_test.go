@@ -17,7 +17,7 @@ type user struct {
 	number int32
 	dice   *rand.Rand
 	*run
-	ledgers []*Ledger // the log that it uses is the last; the others are deleted, or were about to be
+	ledgers []*ledger // the log that it uses is the last; the others are deleted, or were about to be
 	logs    int32     // how many it has had
 	epoch   int32     // that it led under last
 	log     *engine.Log
@@ -111,7 +111,7 @@ func (u *user) submit() {
 	l := u.ledgers[len(u.ledgers)-1]
 	q := u.newRequest()
 	for range 1 + u.dice.IntN(3) {
-		b := l.Make(time.Now().UnixMilli())
+		b := l.make(time.Now().UnixMilli())
 		q.batches = append(q.batches, b)
 		q.Appends = append(q.Appends, engine.Append{Log: u.log, Batch: b.Bytes()})
 	}
@@ -163,7 +163,7 @@ func (u *user) create() error {
 	var id engine.LogID
 	binary.BigEndian.PutUint32(id[8:], uint32(u.number))
 	binary.BigEndian.PutUint32(id[12:], uint32(u.logs))
-	l := NewLedger(id, fmt.Sprintf("log-%d-%d", u.number, u.logs))
+	l := newLedger(id, fmt.Sprintf("log-%d-%d", u.number, u.logs))
 	l.Relaxed, l.Retains = u.dice.IntN(4) == 0, u.dice.IntN(3) == 0
 	l.Created = Asked
 	u.ledgers = append(u.ledgers, l)
@@ -182,7 +182,7 @@ func (u *user) create() error {
 	return u.engine.Lead(ctx, l.ID, u.nextEpoch())
 }
 
-func (u *user) delete(l *Ledger) error {
+func (u *user) delete(l *ledger) error {
 	if err := u.settle(0); err != nil {
 		return err
 	}
@@ -201,20 +201,20 @@ func (u *user) delete(l *Ledger) error {
 	return nil
 }
 
-func (u *user) truncate(l *Ledger) error {
+func (u *user) truncate(l *ledger) error {
 	if err := u.settle(0); err != nil {
 		return err
 	}
-	offset, ok := l.Cuttable(u.dice.IntN)
+	offset, ok := l.cuttable(u.dice.IntN)
 	if !ok {
 		return nil
 	}
-	l.AskCut(offset)
+	l.askCut(offset)
 	ctx, done := context.WithTimeout(context.Background(), patience)
 	defer done()
 	err := u.engine.Truncate(ctx, l.ID, offset)
 	if errors.Is(err, engine.ErrOffsetOutOfRange) && l.Retains {
-		l.GotCut(true) // retention was quicker
+		l.gotCut(true) // retention was quicker
 		return nil
 	}
 	if err != nil {
@@ -223,12 +223,12 @@ func (u *user) truncate(l *Ledger) error {
 	if err := u.promised(); err != nil {
 		return err
 	}
-	l.GotCut(false)
+	l.gotCut(false)
 	u.counts.truncated.Add(1)
 	return nil
 }
 
-func (u *user) raise(l *Ledger) error {
+func (u *user) raise(l *ledger) error {
 	if err := u.settle(0); err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (u *user) raise(l *Ledger) error {
 		return nil
 	}
 	to := f.Start + u.dice.Int64N(f.HighWatermark-f.Start) + 1
-	l.AskStart(to)
+	l.askStart(to)
 	ctx, done := context.WithTimeout(context.Background(), patience)
 	defer done()
 	if err := u.engine.AdvanceStart(ctx, l.ID, to); err != nil {
@@ -246,7 +246,7 @@ func (u *user) raise(l *Ledger) error {
 	if err := u.promised(); err != nil {
 		return err
 	}
-	l.GotStart(to)
+	l.gotStart(to)
 	u.counts.raised.Add(1)
 	return nil
 }

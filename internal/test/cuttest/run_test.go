@@ -124,13 +124,13 @@ func (r *run) end() {
 	}
 }
 
-func spec(l *Ledger, retain bool) engine.LogSpec {
+func spec(l *ledger, retain bool) engine.LogSpec {
 	return engine.LogSpec{ID: l.ID, Label: l.Label, Config: config(l, retain), Replica: replica.New(replica.Options{})}
 }
 
 // config keeps everything unless retain is set: what a start finds is compared
 // before retention takes of it.
-func config(l *Ledger, retain bool) engine.LogConfig {
+func config(l *ledger, retain bool) engine.LogConfig {
 	c := engine.LogConfig{SegmentBytes: segmentBytes, IndexIntervalBytes: 2048, RetentionMillis: -1, RetentionBytes: -1, FileDeleteMillis: 1, Delete: true}
 	if l.Relaxed {
 		c.FlushMessages, c.FlushMillis = 1000, 5
@@ -144,7 +144,7 @@ func config(l *Ledger, retain bool) engine.LogConfig {
 // contents is what a start found of one log.
 type contents struct {
 	frontiers engine.Frontiers
-	batches   []Placed
+	batches   []placed
 	checksum  uint32 // of every byte as it was served
 }
 
@@ -153,7 +153,7 @@ func (c contents) String() string {
 }
 
 // readAll reads a log from its start to its high watermark.
-func (r *run) readAll(l *Ledger, log *engine.Log) (c contents, err error) {
+func (r *run) readAll(l *ledger, log *engine.Log) (c contents, err error) {
 	c.frontiers = log.Frontiers()
 	for offset := c.frontiers.Start; offset < c.frontiers.HighWatermark; {
 		answered := make(chan struct{})
@@ -182,7 +182,7 @@ func (r *run) readAll(l *Ledger, log *engine.Log) (c contents, err error) {
 }
 
 // add takes the answer of a read at offset and returns where to go on.
-func (c *contents) add(l *Ledger, part *engine.ReadPart, offset int64) (int64, error) {
+func (c *contents) add(l *ledger, part *engine.ReadPart, offset int64) (int64, error) {
 	for _, bytes := range part.Batches {
 		c.checksum = crc32.Update(c.checksum, crc32.IEEETable, bytes)
 		for len(bytes) > 0 {
@@ -190,11 +190,11 @@ func (c *contents) add(l *Ledger, part *engine.ReadPart, offset int64) (int64, e
 			if err != nil {
 				return offset, err
 			}
-			b, err := l.Identify(batch)
+			b, err := l.identify(batch)
 			if err != nil {
 				return offset, err
 			}
-			c.batches = append(c.batches, Placed{batch.BaseOffset(), b})
+			c.batches = append(c.batches, placed{batch.BaseOffset(), b})
 			offset, bytes = batch.LastOffset()+1, rest
 		}
 	}

@@ -9,13 +9,13 @@ import (
 // three records each to partitions 0 and 1; all but one were acknowledged; a
 // consumer saw two.
 func scene() (*History, map[int32][]Record) {
-	h := NewHistory()
+	h := newHistory()
 	log := map[int32][]Record{}
 	for range 3 {
 		for producer := int32(1); producer <= 2; producer++ {
 			name := h.Send(producer)
 			at := Position{Partition: name.Producer - 1, Offset: name.Sequence}
-			log[at.Partition] = append(log[at.Partition], Found(at.Offset, name.Value()))
+			log[at.Partition] = append(log[at.Partition], found(at.Offset, name.Value()))
 			if name != (Name{2, 2}) {
 				h.Acknowledge(name, at)
 			}
@@ -32,7 +32,7 @@ func TestAnHonestLogPasses(t *testing.T) {
 	if anomalies := h.Check(log, true); len(anomalies) > 0 {
 		t.Fatal(anomalies)
 	}
-	if sent, acknowledged, seen := h.Counts(); sent != 6 || acknowledged != 5 || seen != 2 {
+	if sent, acknowledged, seen := h.counts(); sent != 6 || acknowledged != 5 || seen != 2 {
 		t.Errorf("counted %d sent, %d acknowledged, %d seen", sent, acknowledged, seen)
 	}
 	// A record that was sent and not answered may be missing.
@@ -61,12 +61,12 @@ func TestEveryKindOfFaultIsFound(t *testing.T) {
 			log[0][2].Offset = 3
 		},
 		KindForeign: func(h *History, log map[int32][]Record) {
-			log[0] = append(log[0], Found(3, Name{7, 0}.Value()))
+			log[0] = append(log[0], found(3, Name{7, 0}.Value()))
 		},
 		KindChanged: func(h *History, log map[int32][]Record) {
 			changed := log[1][2].Name.Value()
 			changed[len(changed)-1] ^= 1
-			log[1][2] = Found(2, changed)
+			log[1][2] = found(2, changed)
 		},
 		KindTwoValues: func(h *History, log map[int32][]Record) {
 			h.See(Position{1, 0}, Name{1, 2}.Value())

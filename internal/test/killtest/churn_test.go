@@ -66,15 +66,15 @@ func (l *life) finish() {
 func (l *life) act(ctx context.Context) error {
 	name := fmt.Sprint(churnPrefix, l.dice.IntN(churnNames))
 	switch {
-	case !l.topics.Exists(name):
-		l.topics.AskCreate(name)
+	case !l.topics.exists(name):
+		l.topics.askCreate(name)
 		if _, err := l.admin.CreateTopic(ctx, 1+l.dice.Int32N(3), 1, nil, name); err != nil {
 			return fmt.Errorf("create %s: %w", name, err)
 		}
 		l.topics.Created(name)
 		l.created.Add(1)
 	case l.dice.IntN(3) == 0:
-		l.topics.AskDelete(name)
+		l.topics.askDelete(name)
 		if _, err := l.admin.DeleteTopic(ctx, name); err != nil {
 			return fmt.Errorf("delete %s: %w", name, err)
 		}

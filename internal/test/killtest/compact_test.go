@@ -24,7 +24,7 @@ const (
 // compacted returns a topic whose segments live so short that there is always something to compact.
 func compacted() *subject {
 	return &subject{
-		topic: "compacted", partitions: 4, retries: true, table: NewTable(),
+		topic: "compacted", partitions: 4, retries: true, table: newTable(),
 		configs: map[string]string{
 			"cleanup.policy": "compact", "segment.bytes": "1048576", "segment.ms": "50", "min.cleanable.dirty.ratio": "0.01",
 			"delete.retention.ms": fmt.Sprint(tombstonesStay.Milliseconds()),
@@ -108,11 +108,11 @@ func (s *subject) enterAs(name Name, record *kgo.Record, key string, partition i
 	s.table.Send(name, Entry{Key: key, Partition: partition, Tombstone: tombstone})
 }
 
-// foundKeyed makes a KeyedRecord of what was read.
-func foundKeyed(record *kgo.Record) KeyedRecord {
-	found := KeyedRecord{Offset: record.Offset, Key: string(record.Key), Tombstone: record.Value == nil}
+// foundKeyed makes a keyedRecord of what was read.
+func foundKeyed(record *kgo.Record) keyedRecord {
+	found := keyedRecord{Offset: record.Offset, Key: string(record.Key), Tombstone: record.Value == nil}
 	if !found.Tombstone {
-		found.Name, found.Intact = ParseValue(record.Value)
+		found.Name, found.Intact = parseValue(record.Value)
 	} else if len(record.Headers) == 1 && record.Headers[0].Key == nameHeader && len(record.Headers[0].Value) == nameBytes {
 		found.Name, found.Intact = parseName(record.Headers[0].Value), true
 	}
@@ -161,7 +161,7 @@ func (s *subject) markEnds(ctx context.Context, t *testing.T, client *kgo.Client
 }
 
 // readTable reads from offset 0 to the ends.
-func (s *subject) readTable(ctx context.Context, t *testing.T, address string, ends map[int32]int64) map[int32][]KeyedRecord {
+func (s *subject) readTable(ctx context.Context, t *testing.T, address string, ends map[int32]int64) map[int32][]keyedRecord {
 	t.Helper()
 	from := map[int32]kgo.Offset{}
 	for partition := range ends {
@@ -169,7 +169,7 @@ func (s *subject) readTable(ctx context.Context, t *testing.T, address string, e
 	}
 	client := newClient(t, address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.topic: from}), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	defer client.Close()
-	found := map[int32][]KeyedRecord{}
+	found := map[int32][]keyedRecord{}
 	for left := len(ends); left > 0; {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {

@@ -74,7 +74,7 @@ type blackout struct {
 }
 
 func newBlackout(t *testing.T, disk *loopfs.Disk) *blackout {
-	b := &blackout{T: t, disk: disk, plug: newPlug(), churn: &churn{topics: NewTopics()}, streams: newStreams()}
+	b := &blackout{T: t, disk: disk, plug: newPlug(), churn: &churn{topics: newTopics()}, streams: newStreams()}
 	b.broker = ringlogtest.New(t, ringlogtest.Options{DataDirectory: filepath.Join(disk.Path, "data"), Flags: cutFlags})
 	b.start()
 	address := b.broker.Address
@@ -192,7 +192,7 @@ func (b *blackout) check() {
 	var checked int64
 	for _, s := range b.subjects {
 		s.reread()
-		_, acknowledged, _ := s.history.Counts()
+		_, acknowledged, _ := s.history.counts()
 		checked += acknowledged
 	}
 	readAndCheck(b.T, address, b.subjects)

@@ -282,9 +282,9 @@ func (s *diskSite) awaitWhole() {
 // awaitProgress waits until each topic has acknowledged more records.
 func (s *diskSite) awaitProgress() {
 	for _, topic := range s.subjects {
-		_, before, _ := topic.history.Counts()
+		_, before, _ := topic.history.counts()
 		await(s.t, topic.topic+" acknowledges records", func() bool {
-			_, now, _ := topic.history.Counts()
+			_, now, _ := topic.history.counts()
 			return now > before+testenv.Volume[int64](10, 100)
 		})
 	}
@@ -309,7 +309,7 @@ func (s *diskSite) verify() {
 				Binary    []byte `json:"value_base64"`
 			}
 			s.must(lines.Decode(&r))
-			topic.log[r.Partition] = append(topic.log[r.Partition], Found(r.Offset, append(r.Binary, r.Text...)))
+			topic.log[r.Partition] = append(topic.log[r.Partition], found(r.Offset, append(r.Binary, r.Text...)))
 		}
 		topic.check(s.t)
 	}

@@ -26,8 +26,8 @@ type History struct {
 	faults       []Anomaly         // found while the load ran
 }
 
-// NewHistory returns an empty history.
-func NewHistory() *History {
+// newHistory returns an empty history.
+func newHistory() *History {
 	return &History{
 		sent:         map[int32]int64{},
 		acknowledged: map[Name]Position{},
@@ -58,7 +58,7 @@ func (h *History) Acknowledge(name Name, at Position) {
 // See notes that a consumer was shown a record. Two values at one offset are a
 // fault at once.
 func (h *History) See(at Position, value []byte) {
-	name, intact := ParseValue(value)
+	name, intact := parseValue(value)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	before, again := h.seen[at]
@@ -73,8 +73,8 @@ func (h *History) See(at Position, value []byte) {
 	}
 }
 
-// Counts returns how many records were sent, acknowledged, and shown.
-func (h *History) Counts() (sent, acknowledged, seen int64) {
+// counts returns how many records were sent, acknowledged, and shown.
+func (h *History) counts() (sent, acknowledged, seen int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, count := range h.sent {
@@ -90,9 +90,9 @@ type Record struct {
 	Intact bool // it is, byte for byte, what a sender of that name sends
 }
 
-// Found makes a Record of what was read.
-func Found(offset int64, value []byte) Record {
-	name, intact := ParseValue(value)
+// found makes a Record of what was read.
+func found(offset int64, value []byte) Record {
+	name, intact := parseValue(value)
 	return Record{offset, name, intact}
 }
 

@@ -106,7 +106,7 @@ func (s *subject) create(t *testing.T, address string, first int32) {
 	if err := s.createTopic(t.Context(), newClient(t, address), configs); err != nil {
 		t.Fatalf("creating topic %s: %v", s.topic, err)
 	}
-	s.history, s.log = NewHistory(), map[int32][]Record{}
+	s.history, s.log = newHistory(), map[int32][]Record{}
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.Lz4Compression()} {
 		options := append([]kgo.Opt{
 			kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -330,7 +330,7 @@ func (s *subject) read(t *testing.T, address string) {
 			if !wanted {
 				continue
 			}
-			s.log[record.Partition] = append(s.log[record.Partition], Found(record.Offset, record.Value))
+			s.log[record.Partition] = append(s.log[record.Partition], found(record.Offset, record.Value))
 			if record.Offset+1 >= end {
 				delete(left, record.Partition)
 			}
@@ -371,7 +371,7 @@ func startLoad(t *testing.T, subjects []*subject, random *rand.Rand) *load {
 // awaitAcknowledgement keeps a slow machine from killing the broker before there is anything to lose.
 func awaitAcknowledgement(t *testing.T, s *subject) {
 	await(t, "a first acknowledgement", func() bool {
-		_, acknowledged, _ := s.history.Counts()
+		_, acknowledged, _ := s.history.counts()
 		return acknowledged > 0 || t.Failed()
 	})
 }
@@ -386,7 +386,7 @@ func (l *load) finish() {
 func totals(subjects []*subject) string {
 	var sent, acknowledged, seen int64
 	for _, s := range subjects {
-		a, b, c := s.history.Counts()
+		a, b, c := s.history.counts()
 		sent, acknowledged, seen = sent+a, acknowledged+b, seen+c
 	}
 	return fmt.Sprintf("%d records sent, %d acknowledged, %d shown to a consumer meanwhile", sent, acknowledged, seen)

@@ -282,7 +282,7 @@ func (c *crew) awaitSettled() {
 			records += end.Offset
 			behind = behind || end.Offset > 0 && committed[end.Partition] != end.Offset
 		})
-		_, _, seen := c.subject.history.Counts()
+		_, _, seen := c.subject.history.counts()
 		return !behind && seen == records
 	})
 }

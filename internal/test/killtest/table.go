@@ -29,8 +29,8 @@ type keyState struct {
 	tombstone int64 // the newest tombstone that was sent: it may be gone, with all that was older
 }
 
-// KeyedRecord is one record of a compacted topic as it is found.
-type KeyedRecord struct {
+// keyedRecord is one record of a compacted topic as it is found.
+type keyedRecord struct {
 	Offset    int64
 	Name      Name
 	Key       string
@@ -38,8 +38,8 @@ type KeyedRecord struct {
 	Intact    bool // it is, byte for byte, what a sender of that name sends
 }
 
-// NewTable returns an empty memory.
-func NewTable() *Table {
+// newTable returns an empty memory.
+func newTable() *Table {
 	return &Table{sent: map[Name]Entry{}, acknowledged: map[Name]Position{}, keys: map[string]*keyState{}, ends: map[int32]int64{}}
 }
 
@@ -70,7 +70,7 @@ func (t *Table) Acknowledge(name Name, at Position) {
 
 // Check judges what a reader finds from offset 0 to the end of each partition while all producers are
 // quiet, and goes on from there: what was once read is promised.
-func (t *Table) Check(found map[int32][]KeyedRecord) []Anomaly {
+func (t *Table) Check(found map[int32][]keyedRecord) []Anomaly {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := tableChecker{table: t, at: map[Name]Position{}, last: map[string]Name{}}
@@ -98,7 +98,7 @@ type tableChecker struct {
 }
 
 // partition reads one partition through: rising offsets, bytes, uniqueness, order.
-func (c *tableChecker) partition(partition int32, records []KeyedRecord) {
+func (c *tableChecker) partition(partition int32, records []keyedRecord) {
 	before := int64(-1)
 	sequences := map[int32]int64{} // by producer: found last
 	for _, record := range records {
@@ -128,7 +128,7 @@ func (c *tableChecker) partition(partition int32, records []KeyedRecord) {
 }
 
 // misfit says in what a record is not what was sent under its name.
-func misfit(record KeyedRecord, sent Entry, known bool) *Anomaly {
+func misfit(record keyedRecord, sent Entry, known bool) *Anomaly {
 	switch {
 	case !record.Intact:
 		return &Anomaly{KindChanged, "was sent by nobody in these bytes"}

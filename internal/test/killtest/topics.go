@@ -17,8 +17,8 @@ type topicState struct {
 	sent, acknowledged int64 // records, since it was created last
 }
 
-// NewTopics returns an empty memory.
-func NewTopics() *Topics { return &Topics{known: map[string]*topicState{}} }
+// newTopics returns an empty memory.
+func newTopics() *Topics { return &Topics{known: map[string]*topicState{}} }
 
 func (s *Topics) change(name string, change func(*topicState)) {
 	s.mu.Lock()
@@ -29,14 +29,14 @@ func (s *Topics) change(name string, change func(*topicState)) {
 	change(s.known[name])
 }
 
-// Exists says whether the topic is known to be there.
-func (s *Topics) Exists(name string) (there bool) {
+// exists says whether the topic is known to be there.
+func (s *Topics) exists(name string) (there bool) {
 	s.change(name, func(t *topicState) { there = t.there })
 	return there
 }
 
-// AskCreate notes that a topic may be there from now on.
-func (s *Topics) AskCreate(name string) {
+// askCreate notes that a topic may be there from now on.
+func (s *Topics) askCreate(name string) {
 	s.change(name, func(t *topicState) { *t = topicState{asked: true} })
 }
 
@@ -45,8 +45,8 @@ func (s *Topics) Created(name string) {
 	s.change(name, func(t *topicState) { t.there, t.asked = true, false })
 }
 
-// AskDelete notes that a topic may be gone from now on.
-func (s *Topics) AskDelete(name string) {
+// askDelete notes that a topic may be gone from now on.
+func (s *Topics) askDelete(name string) {
 	s.change(name, func(t *topicState) { t.asked = true })
 }
 

@@ -8,19 +8,19 @@ import (
 // topicScene knows a topic that is there with one record of two, one that was
 // deleted, one that was asked for and one that was asked to go.
 func topicScene() (*Topics, map[string]int64) {
-	topics := NewTopics()
+	topics := newTopics()
 	for _, name := range []string{"kept", "deleted", "going"} {
-		topics.AskCreate(name)
+		topics.askCreate(name)
 		topics.Created(name)
 	}
 	topics.Send("kept")
 	topics.Acknowledge("kept")
 	topics.Send("kept")
 	topics.Send("deleted")
-	topics.AskDelete("deleted")
+	topics.askDelete("deleted")
 	topics.Deleted("deleted")
-	topics.AskDelete("going")
-	topics.AskCreate("coming")
+	topics.askDelete("going")
+	topics.askCreate("coming")
 	return topics, map[string]int64{"kept": 1}
 }
 

@@ -39,9 +39,9 @@ func (n Name) Value() []byte {
 	return value
 }
 
-// ParseValue returns the name in a record, and whether the record is what its
+// parseValue returns the name in a record, and whether the record is what its
 // sender sent.
-func ParseValue(value []byte) (Name, bool) {
+func parseValue(value []byte) (Name, bool) {
 	if len(value) < nameBytes {
 		return Name{}, false
 	}

@@ -18,7 +18,7 @@ func TestHouse(t *testing.T) {
 	if len(tree.Go) < 10 {
 		t.Fatalf("only %d Go files were found: the rules looked at the wrong place", len(tree.Go))
 	}
-	for _, rule := range Rules {
+	for _, rule := range rules {
 		t.Run(rule.Name, func(t *testing.T) {
 			for _, finding := range rule.check(tree) {
 				t.Error(finding)
@@ -82,7 +82,7 @@ func TestRulesCanFail(t *testing.T) {
 			return ""
 		})
 	})
-	for _, rule := range Rules {
+	for _, rule := range rules {
 		if !caught[rule.Name] {
 			t.Errorf("no planted source makes the rule %s fail: add one under testdata", rule.Name)
 		}
@@ -97,7 +97,7 @@ func TestModuleWithoutGoMod(t *testing.T) {
 }
 
 func ruleNamed(t *testing.T, name string) Rule {
-	for _, rule := range Rules {
+	for _, rule := range rules {
 		if rule.Name == name {
 			return rule
 		}

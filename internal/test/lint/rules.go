@@ -11,8 +11,8 @@ type Rule struct {
 	Check func(*Tree) []Finding
 }
 
-// Rules are all rules, in the order in which they are reported.
-var Rules = []Rule{
+// rules are all rules, in the order in which they are reported.
+var rules = []Rule{
 	{"parse", func(t *Tree) []Finding { return t.Broken }},
 	{"arrows", checkArrows},
 	{"libraries", checkLibraries},

@@ -76,12 +76,12 @@ func TestPurgesAreFollowedAfterAGap(t *testing.T) {
 	west.AwaitEnd(topic, 1)
 	west.Mirror("pause")
 	write(east, east.Client(), topic, "b", "c", "d")
-	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, 2))
+	_, err := east.Admin.DeleteRecords(east.Ctx, offsetOf(topic, 2))
 	east.Check(err)
 	west.Mirror("resume")
 	west.AwaitEnd(topic, 4)
 	expect(west, topic, "0:a 2:c 3:d")
-	_, err = east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, 3))
+	_, err = east.Admin.DeleteRecords(east.Ctx, offsetOf(topic, 3))
 	east.Check(err)
 	west.Await(topic, func(s mirror.TopicStatus) bool { return strings.Contains(s.Detail, "deletions are not followed") })
 	expect(west, topic, "0:a 2:c 3:d")
@@ -156,14 +156,14 @@ func TestRetentionThatOvertakesEveryAudit(t *testing.T) {
 		part := &fetch.Topics[0].Partitions[0]
 		if batch, rest, err := record.Next(part.RecordBatches); err == nil && len(rest) > 0 && batch.BaseOffset() > 0 {
 			if part.RecordBatches = rest; reads.Add(1)%2 == 0 { // as if compacted; each second read is an audit's
-				east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 2+start.Add(1)))
+				east.Admin.DeleteRecords(east.Ctx, offsetOf("t", 2+start.Add(1)))
 			}
 		}
 	}))
 	west.AwaitEnd("t", 1)
 	west.Mirror("pause")
 	put(11)
-	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 2))
+	_, err := east.Admin.DeleteRecords(east.Ctx, offsetOf("t", 2))
 	east.Check(err)
 	west.Mirror("resume")
 	if west.AwaitEnd("t", 12); start.Load() == 0 || start.Load() > 4 {
@@ -205,7 +205,7 @@ func TestPurgeDuringTransactionsIsAGap(t *testing.T) {
 	east.Check(aborted.EndTransaction(east.Ctx, kgo.TryCommit))
 	east.Check(spanning.EndTransaction(east.Ctx, kgo.TryCommit))
 	east.Read("t")
-	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 6))
+	_, err := east.Admin.DeleteRecords(east.Ctx, offsetOf("t", 6))
 	east.Check(err)
 	west.Mirror("resume")
 	west.AwaitEnd("t", 10)
@@ -216,7 +216,7 @@ func TestPurgeDuringTransactionsIsAGap(t *testing.T) {
 	target.Kill()
 	target.Restart()
 	west.AwaitEnd("t", 10)
-	west.Rejects("--accept-gaps", "promote", "--give-up-after", "0")
+	west.rejects("--accept-gaps", "promote", "--give-up-after", "0")
 	west.Mirror("promote", "--accept-gaps")
 	expect(west, "t", "0:a 6:d 7:e")
 }

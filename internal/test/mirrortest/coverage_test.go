@@ -18,16 +18,16 @@ func TestPromoteComparesPatternsAndGroupsWithTheSource(t *testing.T) {
 	east.CreateTopic("orders-eu", 1)
 	east.CreateTopic("other", 1)
 	for group, topic := range map[string]string{"shop-web": "orders-eu", "audit": "orders-eu", "unrelated": "other"} {
-		east.Check(east.Admin.CommitAllOffsets(east.Ctx, group, OffsetOf(topic, 0)))
+		east.Check(east.Admin.CommitAllOffsets(east.Ctx, group, offsetOf(topic, 0)))
 	}
 	east.Command("acl create --allow-principal alice --operation read --group reports")
 	west.Copy(east, "--topics", "orders-*", "--groups", "shop-*")
-	west.Rejects("write 'orders-.*'", "promote")
-	west.Rejects("nothing to fail over", "failover")
+	west.rejects("write 'orders-.*'", "promote")
+	west.rejects("nothing to fail over", "failover")
 	west.Mirror("set", "--topics", "orders-.*")
-	west.Rejects("write 'shop-.*'", "promote", "--exclude-groups", ".*")
+	west.rejects("write 'shop-.*'", "promote", "--exclude-groups", ".*")
 	west.Mirror("set", "--groups", "shop-.*")
-	west.Rejects("group audit has offsets in orders-eu", "promote")
+	west.rejects("group audit has offsets in orders-eu", "promote")
 	west.AwaitState("orders-eu", mirror.StateMirroring)
 	expectNotes(west, west.Mirror("promote", "--exclude-groups", "audit").Notes, "not mirrored: other", "User:alice")
 
@@ -44,9 +44,9 @@ func TestClientFileAppliesToOtherSpellings(t *testing.T) {
 	save := func(text string) { east.Check(os.WriteFile(file, []byte(text), 0o600)) }
 	save(`bootstrap.servers="` + strings.Replace(east.Brokers, "127.0.0.1", "localhost", 1) + "\"\nsecurity.protocol=SSL")
 	_, west := standalone(t, mirror.FilesSetting+"="+file)
-	west.Rejects("no response from the source", "create", "--source", east.Brokers, "--topics", ".*") // it has no TLS
+	west.rejects("no response from the source", "create", "--source", east.Brokers, "--topics", ".*") // it has no TLS
 	save("bootstrap.servers=kafka.invalid\nsecurity.protocol=SSL")
-	west.Rejects("needs TLS or SASL", "create", "--source", "SSL://"+east.Brokers, "--topics", ".*")
+	west.rejects("needs TLS or SASL", "create", "--source", "SSL://"+east.Brokers, "--topics", ".*")
 	west.Brokers = `"` + west.Brokers + `"`
 	expectNotes(west, west.Mirror("create", "--source", "'PLAINTEXT://"+east.Brokers+"'", "--topics", ".*").Notes, "is for kafka.invalid:9092")
 }

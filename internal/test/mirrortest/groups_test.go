@@ -33,14 +33,14 @@ func TestNewMirrorCopiesTheGroupsOfItsTopics(t *testing.T) {
 	for _, topic := range []string{"orders", "other"} {
 		east.CreateTopic(topic, 1)
 		write(east, east.Client(), topic, "a", "b", "c")
-		east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", OffsetOf(topic, 1)))
+		east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", offsetOf(topic, 1)))
 	}
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "unrelated", OffsetOf("other", 1)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "unrelated", offsetOf("other", 1)))
 	request := mirror.Request{Op: mirror.OpCreate, Name: Name, Source: []string{east.Brokers}, TopicPattern: new("orders"), IntervalMillis: new(int64(200))}
 	_, err := mirror.Send(west.Ctx, west.Client(), request)
 	west.Check(err)
 	awaitOffset(west, "billing", "orders", 1)
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "later", OffsetOf("orders", 2)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "later", offsetOf("orders", 2)))
 	awaitOffset(west, "later", "orders", 2)
 	if groups, err := west.Admin.ListGroups(west.Ctx); err != nil || len(groups) != 2 {
 		t.Errorf("the copy has the groups %v, %v", groups.Groups(), err)
@@ -71,7 +71,7 @@ func TestMirrorSaysThatItsUserMayNotSeeGroups(t *testing.T) {
 	_, west := standalone(t)
 	east.CreateTopic("orders", 1)
 	write(east, east.Client(), "orders", "a")
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", OffsetOf("orders", 1)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", offsetOf("orders", 1)))
 	const hidden = "lacks Describe on the source cluster"
 	create := []string{"--source", east.Brokers, "--topics", "orders", "--interval", "200ms"}
 	if created := west.Mirror("create", create...); strings.Contains(fmt.Sprint(created.Notes), hidden) || created.Mirrors[0].GroupPattern != mirror.AllGroups {
@@ -109,7 +109,7 @@ func TestOverdueGroupIsCopiedWithItsAgeAndNamedAfterARestart(t *testing.T) {
 	t.Setenv(wallclock.Variable, clock)
 	source, east := standalone(t)
 	east.CreateTopic("orders", 1)
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "monthly", OffsetOf("orders", 0)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "monthly", offsetOf("orders", 0)))
 	west.Copy(east)
 	awaitOffset(west, "monthly", "orders", 0)
 

@@ -97,16 +97,16 @@ func TestTopicsAndGroupsFollowUntilPromotion(t *testing.T) {
 	_, west := standalone(t)
 	east.CreateTopic("orders", 1, "retention.ms=-1", "flush.messages=1000")
 	write(east, east.Client(), "orders", "a", "b", "c")
-	west.Rejects("the source is this cluster", "create", "--source", west.Brokers, "--topics", ".*")
+	west.rejects("the source is this cluster", "create", "--source", west.Brokers, "--topics", ".*")
 	west.CreateTopic("later", 1)
 	east.CreateTopic("later", 1)
-	west.Rejects("topic later already exists", "create", "--source", east.Brokers, "--topics", ".*")
+	west.rejects("topic later already exists", "create", "--source", east.Brokers, "--topics", ".*")
 	west.Copy(east, "--topics", "orders|fresh")
 	west.AwaitEnd("orders", 3)
 
 	err := west.Client().ProduceSync(west.Ctx, &kgo.Record{Topic: "orders"}).FirstErr()
 	grown, _ := west.Admin.UpdatePartitions(west.Ctx, 2, "orders")
-	deleted, _ := west.Admin.DeleteRecords(west.Ctx, OffsetOf("orders", 1))
+	deleted, _ := west.Admin.DeleteRecords(west.Ctx, offsetOf("orders", 1))
 	for _, err := range []error{err, grown.Error(), deleted.Error()} {
 		if !errors.Is(err, kerr.PolicyViolation) {
 			t.Errorf("a write to a mirrored topic: %v", err)
@@ -121,9 +121,9 @@ func TestTopicsAndGroupsFollowUntilPromotion(t *testing.T) {
 	east.Check(err)
 	_, err = east.Admin.AlterTopicConfigs(east.Ctx, []kadm.AlterConfig{{Name: "retention.bytes", Value: new("123456789")}}, "orders")
 	east.Check(err)
-	west.Check(west.Admin.CommitAllOffsets(west.Ctx, "moved", OffsetOf("orders", 1)))
+	west.Check(west.Admin.CommitAllOffsets(west.Ctx, "moved", offsetOf("orders", 1)))
 	for group, offset := range map[string]int64{"billing": 2, "ahead": 99, "moved": 3} {
-		east.Check(east.Admin.CommitAllOffsets(east.Ctx, group, OffsetOf("orders", offset)))
+		east.Check(east.Admin.CommitAllOffsets(east.Ctx, group, offsetOf("orders", offset)))
 	}
 	committed := func(want map[string]int64) error {
 		for group, offset := range want {
@@ -140,12 +140,12 @@ func TestTopicsAndGroupsFollowUntilPromotion(t *testing.T) {
 	open := east.Client(kgo.TransactionalID("open"), kgo.TransactionTimeout(5*time.Minute))
 	east.Check(open.BeginTransaction())
 	write(east, open, "orders", "d")
-	west.Rejects("orders-0 has an open transaction at offset 3", "promote", "--give-up-after", "0")
+	west.rejects("orders-0 has an open transaction at offset 3", "promote", "--give-up-after", "0")
 	east.Check(open.EndTransaction(east.Ctx, kgo.TryCommit))
-	west.Rejects("group billing still has members", "promote", "--give-up-after", "0")
-	west.Rejects("--discard", "delete")
+	west.rejects("group billing still has members", "promote", "--give-up-after", "0")
+	west.rejects("--discard", "delete")
 	member.Close()
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", OffsetOf("orders", 4)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", offsetOf("orders", 4)))
 
 	response := west.Mirror("promote")
 	west.Check(committed(map[string]int64{"billing": 4, "ahead": 5, "moved": 1}))
@@ -160,7 +160,7 @@ func TestTopicsAndGroupsFollowUntilPromotion(t *testing.T) {
 		}
 	}
 	write(east, east.Client(), "orders", "late")
-	west.Rejects("orders-0 lacks the source's offsets 5 to 5", "promote")
+	west.rejects("orders-0 lacks the source's offsets 5 to 5", "promote")
 	west.Mirror("delete")
 	write(west, west.Client(), "orders", "e")
 	expect(west, "orders", "0:a 1:b 2:c 3:d 5:e")
@@ -244,7 +244,7 @@ func TestSourceFaultsKeepTheMirroredRecords(t *testing.T) {
 	east.Read("marker")
 	for topic, start := range map[string]int64{"gap": 3, "marker": 4} {
 		write(east, client, topic, "b", "c", "d")
-		_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, start))
+		_, err := east.Admin.DeleteRecords(east.Ctx, offsetOf(topic, start))
 		east.Check(err)
 	}
 	_, err := east.Admin.DeleteTopics(east.Ctx, "recreated", "deleted")
@@ -258,12 +258,12 @@ func TestSourceFaultsKeepTheMirroredRecords(t *testing.T) {
 	west.AwaitState("marker", mirror.StateOverrun)
 	west.AwaitState("recreated", mirror.StateRecreated)
 	west.AwaitState("deleted", mirror.StateDeleted)
-	west.Rejects("--accept-gaps", "promote", "--topics", "gap", "--give-up-after", "0")
+	west.rejects("--accept-gaps", "promote", "--topics", "gap", "--give-up-after", "0")
 	west.Mirror("promote", "--topics", "gap", "--accept-gaps")
 	expect(west, "gap", "0:a 3:d")
 	expect(west, "recreated", "0:a")
-	west.Rejects("could not be copied again", "resync", "--topics", "deleted", "--discard")
-	west.Rejects("--discard", "resync")
+	west.rejects("could not be copied again", "resync", "--topics", "deleted", "--discard")
+	west.rejects("--discard", "resync")
 	west.Mirror("resync", "--discard")
 	west.AwaitEnd("recreated", 2)
 	west.AwaitEnd("marker", 8)
@@ -287,7 +287,7 @@ func TestSourceFaultsKeepTheMirroredRecords(t *testing.T) {
 		west.AwaitState(topic, mirror.StateDiverged)
 		expect(west, topic, "0:a 1:b")
 	}
-	west.Rejects("rewritten-0 is diverged", "promote", "--topics", "rewritten", "--give-up-after", "0")
+	west.rejects("rewritten-0 is diverged", "promote", "--topics", "rewritten", "--give-up-after", "0")
 	west.Mirror("failover", "--topics", "shorter")
 	write(west, west.Client(), "shorter", "c")
 	expect(west, "shorter", "0:a 1:b 2:c")
@@ -315,8 +315,8 @@ func TestCredentialsStayInTheirFile(t *testing.T) {
 	}
 	save("sasl.password=" + wrong)
 	target, west := standalone(t, mirror.FilesSetting+"="+file)
-	west.Rejects("SASL_AUTHENTICATION_FAILED", "create", "--source", east.Brokers, "--topics", "t")
-	west.Rejects("lacks "+west.Brokers, "create", "--source", east.Brokers+","+west.Brokers, "--topics", "t")
+	west.rejects("SASL_AUTHENTICATION_FAILED", "create", "--source", east.Brokers, "--topics", "t")
+	west.rejects("lacks "+west.Brokers, "create", "--source", east.Brokers+","+west.Brokers, "--topics", "t")
 	save("")
 	west.Copy(east)
 	west.AwaitEnd("t", 0)

@@ -12,8 +12,8 @@ import (
 	"ringlog/internal/drill/devcluster"
 )
 
-// Queue is the share group of the tests, and Jobs its topic.
-const Queue, Jobs = "mailer", "jobs"
+// queue is the share group of the tests, and Jobs its topic.
+const queue, jobs = "mailer", "jobs"
 
 // Command runs a ringlog command that must succeed, and returns its output.
 func (s *Site) Command(line string) string {
@@ -25,11 +25,11 @@ func (s *Site) Command(line string) string {
 	return string(output)
 }
 
-// AddJobs writes count records to a partition of Jobs.
-func (s *Site) AddJobs(partition int32, count int) {
+// addJobs writes count records to a partition of Jobs.
+func (s *Site) addJobs(partition int32, count int) {
 	records := make([]*kgo.Record, count)
 	for i := range records {
-		records[i] = &kgo.Record{Topic: Jobs, Partition: partition, Value: fmt.Append(nil, i)}
+		records[i] = &kgo.Record{Topic: jobs, Partition: partition, Value: fmt.Append(nil, i)}
 	}
 	s.Check(s.Client().ProduceSync(s.Ctx, records...).FirstErr())
 }
@@ -38,7 +38,7 @@ func (s *Site) AddJobs(partition int32, count int) {
 // offsets that verdicts lacks.
 func (s *Site) Work(count int, verdicts map[int64]kgo.AckStatus) string {
 	s.Helper()
-	worker := s.Client(kgo.ShareGroup(Queue), kgo.ConsumeTopics(Jobs))
+	worker := s.Client(kgo.ShareGroup(queue), kgo.ConsumeTopics(jobs))
 	defer worker.Close()
 	ctx, cancel := context.WithTimeout(s.Ctx, devcluster.Timeout)
 	defer cancel()
@@ -58,25 +58,25 @@ func (s *Site) Work(count int, verdicts map[int64]kgo.AckStatus) string {
 
 // StartQueue leaves accepted, rejected, released and new jobs, and a partition that no worker has seen.
 func (s *Site) StartQueue() {
-	s.CreateTopic(Jobs, 1)
-	s.AddJobs(0, 6)
-	s.Command("config set group " + Queue + " share.auto.offset.reset=earliest share.isolation.level=read_committed")
+	s.CreateTopic(jobs, 1)
+	s.addJobs(0, 6)
+	s.Command("config set group " + queue + " share.auto.offset.reset=earliest share.isolation.level=read_committed")
 	s.Work(6, map[int64]kgo.AckStatus{1: kgo.AckRelease, 2: kgo.AckReject, 4: kgo.AckRelease})
-	s.Command("config set group " + Queue + " share.auto.offset.reset=latest")
-	_, err := s.Admin.UpdatePartitions(s.Ctx, 2, Jobs)
+	s.Command("config set group " + queue + " share.auto.offset.reset=latest")
+	_, err := s.Admin.UpdatePartitions(s.Ctx, 2, jobs)
 	s.Check(err)
-	s.AddJobs(0, 2)
-	s.AddJobs(1, 1)
+	s.addJobs(0, 2)
+	s.addJobs(1, 1)
 }
 
 // FinishQueue expects the settings of StartQueue, and exactly the jobs that it has left.
 func (s *Site) FinishQueue() {
 	s.Helper()
-	s.Command("queue describe " + Queue)
+	s.Command("queue describe " + queue)
 	if got, want := s.Work(5, nil), "0/1 0/4 0/6 0/7 1/0"; got != want {
 		s.Errorf("the worker got %s, want %s", got, want)
 	}
-	if settings := s.Command("config get group " + Queue + " share.isolation.level"); !strings.Contains(settings, "read_committed") {
+	if settings := s.Command("config get group " + queue + " share.isolation.level"); !strings.Contains(settings, "read_committed") {
 		s.Errorf("the queue has %s", settings)
 	}
 }

@@ -84,8 +84,8 @@ func (s *Site) Mirror(verb string, flags ...string) mirror.Response {
 	return response
 }
 
-// Rejects checks that a command fails with the text.
-func (s *Site) Rejects(text, verb string, flags ...string) {
+// rejects checks that a command fails with the text.
+func (s *Site) rejects(text, verb string, flags ...string) {
 	s.Helper()
 	if _, err := s.Try(verb, flags...); err == nil || !strings.Contains(err.Error(), text) {
 		s.Fatalf("mirror %s %v: %v, want an error with %q", verb, flags, err, text)
@@ -166,8 +166,8 @@ func (s *Site) Read(topic string) map[int32][]*kgo.Record {
 	return read
 }
 
-// OffsetOf names an offset of partition 0.
-func OffsetOf(topic string, offset int64) (offsets kadm.Offsets) {
+// offsetOf names an offset of partition 0.
+func offsetOf(topic string, offset int64) (offsets kadm.Offsets) {
 	offsets.AddOffset(topic, 0, offset, -1)
 	return offsets
 }

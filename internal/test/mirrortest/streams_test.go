@@ -15,14 +15,14 @@ func TestStreamsGroupMovesWithItsOffsets(t *testing.T) {
 	write(east, east.Client(), "orders", "a", "b")
 	ringlogtest.JoinStreams(t, east.Client().Broker(1), "unrelated", "thread", "missing")
 	ringlogtest.JoinStreams(t, east.Client().Broker(1), "fresh", "thread", "orders")
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 1)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", offsetOf("orders", 1)))
 	member := ringlogtest.JoinStreams(t, east.Client().Broker(1), "app", "thread", "orders", "missing")
 	west.Copy(east)
 	west.AwaitEnd("orders", 2)
-	west.Rejects("group app still has members at the source (NotReady)", "promote", "--give-up-after", "0")
+	west.rejects("group app still has members at the source (NotReady)", "promote", "--give-up-after", "0")
 
 	member.Leave()
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 2)))
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", offsetOf("orders", 2)))
 	if notes := strings.Join(west.Mirror("promote").Notes, "\n"); !strings.Contains(notes, "group fresh has members") || strings.Contains(notes, "unrelated") {
 		t.Errorf("warnings: %s", notes)
 	}

@@ -42,7 +42,7 @@ func NewWorkload(source *Site) *Workload {
 		return nil
 	})
 	w.send(w.idempotent[0], plain)
-	deleted, err := source.Admin.DeleteRecords(source.Ctx, OffsetOf(plain, keys/partitions+1)) // within a batch
+	deleted, err := source.Admin.DeleteRecords(source.Ctx, offsetOf(plain, keys/partitions+1)) // within a batch
 	source.Check(err)
 	source.Check(deleted.Error())
 	return w

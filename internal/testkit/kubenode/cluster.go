@@ -50,8 +50,8 @@ var (
 	}
 )
 
-// UseControlPlane starts the control plane if it is not running.
-func UseControlPlane(t testing.TB) {
+// useControlPlane starts the control plane if it is not running.
+func useControlPlane(t testing.TB) {
 	t.Helper()
 	if err := controlPlane(); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func UseNode(t testing.TB, cached ...string) {
 	if !hasCgroupV1() {
 		t.Skip(needsCgroupV1)
 	}
-	UseControlPlane(t)
+	useControlPlane(t)
 	node.once.Do(func() { node.err = startNode(cached) })
 	if node.err != nil {
 		t.Fatal(node.err)

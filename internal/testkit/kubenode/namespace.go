@@ -27,7 +27,7 @@ type Namespace struct {
 // NewNamespace creates a namespace until the end of the test. A failed test logs its events and the output of its pods.
 func NewNamespace(t testing.TB, name string) *Namespace {
 	t.Helper()
-	UseControlPlane(t)
+	useControlPlane(t)
 	n := &Namespace{Name: name, Kubeconfig: home + name + ".kubeconfig", t: t, dir: "/var/log/namespaces/" + name}
 	n.must(os.MkdirAll(n.dir, 0o755))
 	n.must(writeKubeconfig(n.Kubeconfig, name))

@@ -41,8 +41,8 @@ type ContainerStatus struct {
 	State, LastState struct{ Terminated *struct{ ExitCode int } }
 }
 
-// Container is zero while the pod is pending.
-func (p Pod) Container() ContainerStatus {
+// container is zero while the pod is pending.
+func (p Pod) container() ContainerStatus {
 	if len(p.Status.ContainerStatuses) == 0 {
 		return ContainerStatus{}
 	}
@@ -50,11 +50,11 @@ func (p Pod) Container() ContainerStatus {
 }
 
 // Ready reports whether the pod passes its readiness probe and is not being deleted.
-func (p Pod) Ready() bool { return p.Container().Ready && p.Metadata.DeletionTimestamp == "" }
+func (p Pod) Ready() bool { return p.container().Ready && p.Metadata.DeletionTimestamp == "" }
 
 // ExitCode is that of the last run of the container that has ended, or -1.
 func (p Pod) ExitCode() int {
-	container := p.Container()
+	container := p.container()
 	switch {
 	case container.State.Terminated != nil:
 		return container.State.Terminated.ExitCode

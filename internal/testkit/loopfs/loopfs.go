@@ -10,15 +10,6 @@ const (
 	Btrfs Kind = "btrfs"
 )
 
-// MinimumBytes is the smallest size of a file system of the kind that its
-// maker takes without complaint.
-func (k Kind) MinimumBytes() int64 {
-	if k == XFS {
-		return 300 << 20
-	}
-	return 64 << 20
-}
-
 // remedy is said whenever a test that needs a file system of its own is skipped.
 const remedy = "file systems on loop devices need Linux, root (CAP_SYS_ADMIN), /dev/loop-control, e2fsprogs, xfsprogs and btrfs-progs: " +
 	"run tools/install-test-tools.sh and then the test as root, outside of containers that forbid mounts"

@@ -106,8 +106,8 @@ func Run(t testing.TB, args ...string) string {
 	return output
 }
 
-// BuildImage builds the last stage of the Dockerfile in the checkout at root around a static binary.
-func BuildImage(t testing.TB, root, binary, tag string) {
+// buildImage builds the last stage of the Dockerfile in the checkout at root around a static binary.
+func buildImage(t testing.TB, root, binary, tag string) {
 	t.Helper()
 	stage := t.TempDir()
 	const script = `install -D "$1" "$0/out/ringlog" && "$2/tools/packaging/image-dirs.sh" "$0/out/dirs" && cp --parents /etc/ssl/certs/ca-certificates.crt "$0" &&

@@ -53,7 +53,7 @@ type Versioner interface {
 // Requests counts the requests sent to a store, including retries.
 type Requests struct {
 	Put, Get, List, Delete atomic.Int64
-	// Stalled is the number of calls that are waiting for the store, and have been for StallTime.
+	// Stalled is the number of calls that are waiting for the store, and have been for stallTime.
 	Stalled atomic.Int64
 }
 

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// StallTime is how long a call waits for the store before Requests.Stalled counts it.
-const StallTime = 10 * time.Second
+// stallTime is how long a call waits for the store before Requests.Stalled counts it.
+const stallTime = 10 * time.Second
 
 // errTimeout does not wrap context.Canceled, which callers take for their own doing and do not count.
 var errTimeout = fmt.Errorf("the store did not respond within %s: %w", RequestTimeout, os.ErrDeadlineExceeded)
 
-// watchdog counts a call as stalled after StallTime, and cancels it after RequestTimeout.
+// watchdog counts a call as stalled after stallTime, and cancels it after RequestTimeout.
 type watchdog struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
@@ -31,7 +31,7 @@ func watch(ctx context.Context, requests *Requests) *watchdog {
 	w := &watchdog{requests: requests, waiting: true}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	w.deadline = time.AfterFunc(RequestTimeout, func() { w.cancel(errTimeout) })
-	w.stall = time.AfterFunc(StallTime, func() {
+	w.stall = time.AfterFunc(stallTime, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.waiting && !w.stalled {
@@ -60,7 +60,7 @@ func (w *watchdog) restart() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting = w.ctx.Err() == nil; w.waiting {
-		w.stall.Reset(StallTime)
+		w.stall.Reset(stallTime)
 		w.deadline.Reset(RequestTimeout)
 	}
 }

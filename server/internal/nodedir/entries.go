@@ -70,8 +70,8 @@ const (
 // Release 952a6aa wrote these. They are left for a rollback, and never read.
 const (
 	Seal           = "ringlog.seal"
-	KerberosReplay = "kerberos.replay"
-	KerberosState  = "kerberos.replay.state"
+	kerberosReplay = "kerberos.replay"
+	kerberosState  = "kerberos.replay.state"
 )
 
 // Unfinished is the suffix of the file that ReplaceFile writes before it renames it.
@@ -172,8 +172,8 @@ var entries = []entry{
 	{Outdated + "*", inMetadata, byNode, stays, isData},
 
 	{Seal, inMetadata, byOldNode, deleted, isData},
-	{KerberosReplay, inMetadata, byOldNode, moves, isNoData},
-	{KerberosState, inMetadata, byOldNode, moves, isNoData},
+	{kerberosReplay, inMetadata, byOldNode, moves, isNoData},
+	{kerberosState, inMetadata, byOldNode, moves, isNoData},
 
 	// Compose files mount directories of a checkout. The file system's own entries are left to package datadir.
 	{".gitkeep", everywhere, byOutsider, stays, isNoData},
