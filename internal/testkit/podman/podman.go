@@ -105,15 +105,3 @@ func Run(t testing.TB, args ...string) string {
 	}
 	return output
 }
-
-// buildImage builds the last stage of the Dockerfile in the checkout at root around a static binary.
-func buildImage(t testing.TB, root, binary, tag string) {
-	t.Helper()
-	stage := t.TempDir()
-	const script = `install -D "$1" "$0/out/ringlog" && "$2/tools/packaging/image-dirs.sh" "$0/out/dirs" && cp --parents /etc/ssl/certs/ca-certificates.crt "$0" &&
-		sed -n '/^FROM scratch/,$p' "$2/Dockerfile" >"$0/Dockerfile"`
-	if output, err := exec.Command("sh", "-c", script, stage, binary, root).CombinedOutput(); err != nil {
-		t.Fatalf("preparing the build stage: %v\n%s", err, output)
-	}
-	Run(t, "build", "--pull-never", "--build-context=build="+stage, "--file="+filepath.Join(stage, "Dockerfile"), "--tag="+tag, root)
-}
