@@ -16,7 +16,8 @@ export GOFLAGS
 NO_DEBUG = -gcflags=all=-dwarf=false '-ldflags=$(GO_LDFLAGS) -w'
 # Packages that are off the data path, or are only clients of it, compile much faster without inlining.
 NO_INLINING = -l -dwarf=false
-COLD_PACKAGES = $(addprefix $(shell $(GO) list -m)/,cmd server tools doctor dump internal/admin internal/bench internal/drill internal/mirror internal/test internal/testkit) \
+COLD_PERF = perf/calibrate perf/lab perf/niclab perf/scale
+COLD_PACKAGES = $(addprefix $(shell $(GO) list -m)/,cmd server tools admin $(COLD_PERF) broker/mirror test) \
   $(addprefix github.com/,antlr4-go bufbuild cockroachdb fxamacker go-jose hanwen johannesboyne minio nats-io oiweiwei pelletier prometheus spf13 tinylib twmb) \
   $(addprefix golang.org/x/,arch net text) cel.dev go.uber.org go.yaml.in google.golang.org
 COLD_FLAGS = $(patsubst %,'-gcflags=%/...=$(NO_INLINING)',$(COLD_PACKAGES))
@@ -37,20 +38,20 @@ export RAPID_SEED ?= 1
 GOTEST = $(REPORT) $(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT)
 SKIPS = $(CURDIR)/bin/test/skipped
 # The packages that take longest start first, so that the others compile and run while these wait.
-SLOW_PACKAGES = $(addprefix ./,internal/test/opstest internal/test/releasetest server/securitytest server engine cmd/ringlog \
-  internal/test/mirrortest net/loop internal/test/killtest internal/test/tiertest internal/test/consoletest internal/test/txntest tools/explorer)
+SLOW_PACKAGES = $(addprefix ./,test/opstest test/releasetest server/securitytest server engine cmd/ringlog \
+  test/mirrortest net/loop test/killtest test/tiertest test/consoletest test/txntest tools/explorer)
 # The packages of `make quick`. Each takes a few seconds at most.
-QUICK_PACKAGES = $(addprefix ./,internal/test/lint buffer record replica coord lag meta group/... broker/internal/... internal/base/... \
+QUICK_PACKAGES = $(addprefix ./,test/lint buffer record engine/replica meta group/... broker/internal/... internal/base/... \
   engine/compact engine/journal engine/plan engine/segment frontend/native frontend/kafka/fetchsession \
-  internal/cluster/controller internal/cluster/rpc internal/gateway/... internal/nativewire internal/security)
+  cluster/controller cluster/rpc extension/gateway/... internal/nativewire frontend/security)
 # `make quick` runs staticcheck only on the packages edited since it last passed, because it has to compile each one's tests.
 LINTED = bin/test/linted
 EDITED_DIRS = $(sort $(dir $(shell find . -name '*.go' -not -path './bin/*' -not -path '*/testdata/*' $(if $(wildcard $(LINTED)),-newer $(LINTED)))))
 EDITED_PACKAGES = $(shell $(GO) list -e -tags=$(GO_TAGS) -f '{{if not .Error}}{{.ImportPath}}{{end}}' $(EDITED_DIRS))
 STATICCHECK = GOGC=400 $(REPORT) "$(PROGRAMS)/staticcheck"
-TSC = tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js
+TSC = tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 admin/console/assets/*.js
 CONSOLE_TYPES = $(if $(shell command -v tsc),$(REPORT) $(TSC),@echo "tsc is not installed; the console's scripts are not checked")
-# The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
+# The platforms of `make cross`. test/releasetest type-checks the same ones.
 CROSS = darwin/arm64 freebsd/amd64 linux/arm64
 
 # The volume of the long tests: seconds for each fuzz target, kills for each disk backend, power cuts of each device under
@@ -68,10 +69,10 @@ AGING_DURATION ?= 2h
 
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_QUICK = -race '-gcflags=all=$(NO_INLINING)'
-RACE_WHOLE = ./coord ./engine/store ./internal/cluster/peer ./internal/security/tlsconn
+RACE_WHOLE = ./group/coord ./engine/store ./cluster/peer ./internal/auth/tlsconn
 # These tests of the store move much data, and would take most of the step's time.
 RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNotFail
-RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./internal/replication
+RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/falls_lock handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
   ShardsOnThreads HostedShards ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
@@ -79,7 +80,7 @@ RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms
 # `make race` omits the packages that run on one goroutine, and the slowest tests of `make kill` and `make cut`.
-ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/test/lint internal/test/sim
+ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model test/lint test/sim
 NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk|TestSeveralDisks
 # The engine's fault switches need the tag `planted`. Only the tests in files that require the tag run with it.
 PLANTED_TAGS = -tags=$(GO_TAGS),planted
@@ -138,7 +139,7 @@ test: programs ## unit and end-to-end tests; those with kcat need `make tools` o
 plain: plain-quick ## checks that `go build` works without the tag and the linker flag
 	$(GO) build -tags= -ldflags= -o bin/test/ringlog-plain ./cmd/ringlog
 
-plain-quick: # links the only package that the tag changes; internal/test/releasetest type-checks the others without it
+plain-quick: # links the only package that the tag changes; test/releasetest type-checks the others without it
 	$(GOTEST) -tags= -ldflags= ./engine/disk/backend
 
 giouring: build ## the disk tests alone, and the binary under a second name
@@ -151,8 +152,8 @@ race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`
 	$(GOTEST) $(RACE_QUICK) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
 
 race: ## everything in which goroutines meet
-	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
-	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
+	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) test/killtest)
+	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./test/killtest -skip='^($(NO_RACE_STORIES))$$'
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(PLANTED_RUN) $(filter-out $(ONE_GOROUTINE:%=./%),$(PLANTED_PACKAGES))
 
 vet: NO_C_ZSTD = -tags=$(GO_TAGS),pebblegozstd
@@ -168,23 +169,23 @@ vet: programs
 	$(CONSOLE_TYPES)
 
 lint: vet
-	$(GO) test ./internal/test/lint
+	$(GO) test ./test/lint
 
 docs: ## regenerates pages, the help's golden file and the chart's files; never a fixture or a release's baseline
-	$(GO) test ./internal/test/lint -run LogMessages -rewrite
+	$(GO) test ./test/lint -run LogMessages -rewrite
 	$(GO) test ./frontend/kafka -run TheDocumentationLists -rewrite-page
 	$(GO) test ./server -run Page -rewrite
 	$(GO) test ./cmd/ringlog -run 'TheManual|^TestOffline$$/help' -rewrite
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 	$(GO) run ./tools/peers -render
-	$(GO) test ./internal/test/opstest -run ChartLists -rewrite-chart
-	$(GO) test ./internal/test/charttest -run Generated -skip GeneratedManifest -rewrite
+	$(GO) test ./test/opstest -run ChartLists -rewrite-chart
+	$(GO) test ./test/charttest -run Generated -skip GeneratedManifest -rewrite
 	@# Only kubernetes.yaml needs Helm, and only when it is out of date.
-	$(GO) test ./internal/test/charttest -run GeneratedManifest >/dev/null || \
-	  { GO=$(GO) tools/install-chart-tools.sh && $(GO) test ./internal/test/charttest -run GeneratedManifest -rewrite; }
+	$(GO) test ./test/charttest -run GeneratedManifest >/dev/null || \
+	  { GO=$(GO) tools/install-chart-tools.sh && $(GO) test ./test/charttest -run GeneratedManifest -rewrite; }
 
 planted: ## checks that the simulation catches deliberate bugs
-	$(GOTEST) $(PLANTED_TAGS) ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
+	$(GOTEST) $(PLANTED_TAGS) ./test/sim ./net/zerocopy ./group -run TestPlanted
 
 planted-engine: ## checks that the engine's tests catch broken durability rules
 	$(GOTEST) $(PLANTED_RUN) $(PLANTED_PACKAGES)
@@ -206,26 +207,26 @@ fuzz:
 	GO=$(GO) tools/fuzz.sh $(FUZZ_SECONDS)
 
 kill: ## the real binary, killed under load, with either disk, one partition and thousands
-	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
+	RINGLOG_SOAK=1 $(GO) test ./test/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
 
 cut: export RINGLOG_SOAK = 1
 cut: tools ## power cuts on ext4, XFS and Btrfs under the engine, the store and the broker, and failing disks; needs root on Linux
-	$(GO) test ./internal/testkit/loopfs -count=1 -v -args -cuts=3
-	$(GO) test ./internal/test/cuttest -count=1 -v -timeout=$(TEST_TIMEOUT) -run 'Cut|Lying' -args -cuts=$(CUTS)
+	$(GO) test ./test/kit/loopfs -count=1 -v -args -cuts=3
+	$(GO) test ./test/cuttest -count=1 -v -timeout=$(TEST_TIMEOUT) -run 'Cut|Lying' -args -cuts=$(CUTS)
 	$(GO) test ./engine/store -count=1 -v -timeout=$(TEST_TIMEOUT) -run '^TestPowerCut' -args -cuts=$(STORE_CUTS)
-	$(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
+	$(GO) test ./test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
 	  -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks' -args -cuts=$(BINARY_CUTS)
 
 kernels: ## the disk and kill tests under QEMU, on Linux 6.1 and on arm64 with 16 KiB pages; needs Debian or Ubuntu; KERNELS holds flags
 	tools/install-kernels.sh
-	$(GO) test ./internal/test/kerneltest -count=1 -v -timeout=0 -args -kernels="$(CURDIR)/bin/kernels" $(KERNELS)
+	$(GO) test ./test/kerneltest -count=1 -v -timeout=0 -args -kernels="$(CURDIR)/bin/kernels" $(KERNELS)
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
 	tools/install-clients.sh bin/clients python
 	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))
 
 aging: build ## one cluster under steady churn and restarts; fails if its costs keep rising; Linux only
-	$(GO) test ./internal/test/agingtest -count=1 -v -timeout=0 -args -binary="$(CURDIR)/bin/ringlog" -duration=$(AGING_DURATION)
+	$(GO) test ./test/agingtest -count=1 -v -timeout=0 -args -binary="$(CURDIR)/bin/ringlog" -duration=$(AGING_DURATION)
 
 explore: build ## random histories of operator events on real clusters; EXPLORE holds flags, see docs/internals/testing.md
 	$(GO) run ./tools/explorer -binary bin/ringlog -seed 0 -duration 20m $(EXPLORE)
@@ -234,27 +235,27 @@ explore-routine: build ## the same with only routine events, and no operator
 	$(GO) run ./tools/explorer -binary bin/ringlog -routine -keep bin/explorer/routine -seed 0 -duration 10m $(EXPLORE)
 
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
-	$(GO) test -count=1 ./cmd/ringlog ./internal/test/blackbox ./internal/test/killtest
+	$(GO) test -count=1 ./cmd/ringlog ./test/blackbox ./test/killtest
 
 clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
 	tools/install-clients.sh bin/clients
-	$(GO) test ./internal/test/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster) $(if $(ROLLING),-rolling)
+	$(GO) test ./test/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster) $(if $(ROLLING),-rolling)
 
 tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs from conda-forge
 	test -x bin/seaweedfs/bin/weed || micromamba create -y -p "$(CURDIR)/bin/seaweedfs" -c conda-forge seaweedfs
 	test -f bin/clients/java/classes/ReadCommitted.class || tools/install-clients.sh bin/clients java
-	$(GO) test ./internal/test/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
+	$(GO) test ./test/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
 
 deploy-test: ## the image, the compose file and the Debian package under Podman, and the chart under a kubelet; needs root on Debian
 	GO=$(GO) tools/install-deploy-tools.sh
 	GO=$(GO) tools/install-chart-tools.sh
-	RINGLOG_DEPLOY=1 $(GO) test -p 1 -count=1 -v -timeout=$(TEST_TIMEOUT) ./internal/test/deploytest ./internal/test/charttest
+	RINGLOG_DEPLOY=1 $(GO) test -p 1 -count=1 -v -timeout=$(TEST_TIMEOUT) ./test/deploytest ./test/charttest
 
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
 census: ## counts process-wide locks by call site under several loads; CENSUS holds flags, see docs/internals/testing.md
-	RINGLOG_SOAK=1 $(GO) test ./internal/test/costtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestCensus -args $(CENSUS)
+	RINGLOG_SOAK=1 $(GO) test ./test/costtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestCensus -args $(CENSUS)
 
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
@@ -273,13 +274,13 @@ soak: export RAPID_SEED = 0
 soak: tools build plain cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; needs root
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h $(PLANTED_RUN) $(PLANTED_PACKAGES)
-	$(GO) test -race -p 1 -count=1 -timeout=3h ./internal/test/cuttest ./engine/store ./internal/test/killtest \
+	$(GO) test -race -p 1 -count=1 -timeout=3h ./test/cuttest ./engine/store ./test/killtest \
 	  -run '^Test(Cut|PowerCut)' -skip FlushesAreIgnored -args -cuts=3
 	for round in $$(seq $(ROUNDS)); do \
-	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(BINARY_CUTS) -seed=0 || exit 1; \
+	  RINGLOG_SOAK=1 $(GO) test ./test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(BINARY_CUTS) -seed=0 || exit 1; \
 	done
-	RINGLOG_SOAK=1 $(GO) test -p 1 ./internal/test/killtest ./tools/chaos -count=1 -run 'TestKill|TestCut|TestChaos$$' -timeout=3h -args -shards=8
-	RINGLOG_SOAK=1 $(GO) test ./internal/test/hostiletest -count=1 -v -timeout=60m -run 'TestStorm|TestOverload' -args -overloads=20 -frames=$(STORM_FRAMES) -seed=$$(date +%s)
+	RINGLOG_SOAK=1 $(GO) test -p 1 ./test/killtest ./tools/chaos -count=1 -run 'TestKill|TestCut|TestChaos$$' -timeout=3h -args -shards=8
+	RINGLOG_SOAK=1 $(GO) test ./test/hostiletest -count=1 -v -timeout=60m -run 'TestStorm|TestOverload' -args -overloads=20 -frames=$(STORM_FRAMES) -seed=$$(date +%s)
 	RINGLOG_SOAK=1 $(GO) test ./engine/crashtest -count=1 -v -timeout=0 -run '^(TestEveryPair|TestRandom|TestCrashes|TestFlipped|TestScripts|TestCompaction)' \
 	  -args -crash.first=$$(date +%s) -crash.seeds=$(SEEDS) -crash.exhaustive=16
 

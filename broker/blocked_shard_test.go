@@ -11,7 +11,7 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/replica"
+	"ringlog/engine/replica"
 )
 
 // waitBlockingDisk blocks its shard inside Wait while the valve is shut, as ext4 does on a hung device.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/clientmetrics"
 	"ringlog/broker/internal/lagwatch"
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
@@ -17,9 +18,8 @@ import (
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stalls"
-	"ringlog/internal/clientmetrics"
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 // Controller is the control plane as the broker needs it: raftctl implements

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/internal/clientmetrics"
+	"ringlog/broker/clientmetrics"
 	"ringlog/meta"
 )
 

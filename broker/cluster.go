@@ -9,8 +9,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 // Cluster connects a broker to the other brokers. All fields are required.

@@ -16,13 +16,13 @@ import (
 
 	"ringlog/broker"
 	"ringlog/buffer"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/engine/replica"
 	"ringlog/meta"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // clusterRig is three brokers with real engines on simulated disks. It runs in a synctest bubble, so time passes only

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/engine/replica"
 	"ringlog/group"
-	"ringlog/internal/replication"
 	"ringlog/meta"
-	"ringlog/replica"
+	"ringlog/replication"
 )
 
 const (

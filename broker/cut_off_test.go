@@ -6,7 +6,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 )
 
 // pastLinkTimeout is long enough for replication to close a silent link.

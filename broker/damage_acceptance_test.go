@@ -10,12 +10,12 @@ import (
 
 	"ringlog/broker"
 	"ringlog/broker/internal/repairer"
+	"ringlog/broker/tier/objstore"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
-	"ringlog/internal/tier/objstore"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
 )
 
 func TestDecisionsOfAGapDoNotOutliveATruncation(t *testing.T) {
@@ -44,7 +44,7 @@ func TestAcceptGapFailsUnlessTheFollowersTakeIt(t *testing.T) {
 			}))
 			ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 			defer cancel()
-			_, err := c.nodes[1].AcceptGap(ctx, c.nodes[1].topic("orders"), features.GapRequest{})
+			_, err := c.nodes[1].AcceptGap(ctx, c.nodes[1].topic("orders"), adminwire.GapRequest{})
 			if c.expectError(err, broker.ErrLogOffline); c.nodes[1].stored(2) == nil {
 				c.Errorf("without %s the leader has no gap: %v", method, err)
 			}
@@ -80,7 +80,7 @@ func TestGapIncludesWhatIsLostDuringTheComparison(t *testing.T) {
 			}
 			return response, nil
 		})
-		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true}); err != nil || gaps.Lost.Count() != 2 {
+		if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true}); err != nil || gaps.Lost.Count() != 2 {
 			c.Errorf("%+v, %v", gaps, err)
 		}
 	})
@@ -95,7 +95,7 @@ func TestLogThatHasNotTakenTheLeadFindsNoLoss(t *testing.T) {
 		n.changeRole(func(r *engine.Role) { r.Kind, r.Matched = engine.RoleFollower, false })
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 		defer cancel()
-		if gaps, err := n.AcceptGap(ctx, n.topic("orders"), features.GapRequest{DryRun: true}); err == nil || len(gaps.Lost) > 0 {
+		if gaps, err := n.AcceptGap(ctx, n.topic("orders"), adminwire.GapRequest{DryRun: true}); err == nil || len(gaps.Lost) > 0 {
 			c.Errorf("%+v, %v", gaps, err)
 		}
 	})
@@ -112,7 +112,7 @@ func TestAcceptGapFailsIfTheLastSourceIsASilentStore(t *testing.T) {
 		segments.shut()
 		defer segments.open()
 		c.lose(1, 1)
-		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), repairer.ErrStoreAbsent.Error()) {
+		if _, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err == nil || !strings.Contains(err.Error(), repairer.ErrStoreAbsent.Error()) {
 			c.Errorf("error %v", err)
 		}
 	})

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
 )
 
 // withLostMarker has a compacted topic with a transaction's batch at offset 4. Offset 5 is lost, and no follower is
@@ -71,7 +71,7 @@ func TestGapFollowsWhatAnyReplicaHasCompacted(t *testing.T) {
 		t.Run(forms, func(t *testing.T) {
 			withLostMarker(t, forms, func(c *clusterRig) {
 				follower := c.nodes[2].ordersLog()
-				gaps, err := c.nodes[1].acceptGap(features.GapRequest{})
+				gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 				if c.check(err); (len(gaps.Aborted) == 0) != committed {
 					c.Errorf("the command aborts %v", gaps.Aborted)
 				}
@@ -86,7 +86,7 @@ func TestGapFollowsWhatAnyReplicaHasCompacted(t *testing.T) {
 func TestGapNeedsTheBatchesOfEveryCompactedReplica(t *testing.T) {
 	withLostMarker(t, "ttp", func(c *clusterRig) {
 		c.failCalls("broker.range")
-		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), "cannot read the transactions") {
+		if _, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err == nil || !strings.Contains(err.Error(), "cannot read the transactions") {
 			c.Errorf("error %v", err)
 		}
 	})
@@ -100,12 +100,12 @@ func TestRestoredCompactedReplicaTakesTheOutcomeOfAGap(t *testing.T) {
 	}{"a follower had committed": {"ett", 3, 'p'}, "the leader had committed": {"ett", 1, 'p'}, "the gap has no marker": {"eee", 3, 't'}} {
 		t.Run(name, func(t *testing.T) {
 			withLostMarker(t, x.forms, func(c *clusterRig) {
-				_, err := c.nodes[1].acceptGap(features.GapRequest{})
+				_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 				c.check(err)
 				pass(2 * time.Second)
 				c.nodes[x.restored].storeForm(x.form)
 				c.lose(5, x.restored) // as after it has found the original marker
-				if _, err := c.nodes[1].acceptGap(features.GapRequest{}); (err != nil) != (x.restored == 1) {
+				if _, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); (err != nil) != (x.restored == 1) {
 					c.Errorf("error %v", err)
 				}
 				pass(20 * time.Second)
@@ -117,7 +117,7 @@ func TestRestoredCompactedReplicaTakesTheOutcomeOfAGap(t *testing.T) {
 
 func TestCompactedGapWaitsForAnIntactReplica(t *testing.T) {
 	withLostMarker(t, "ett", func(c *clusterRig) {
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		pass(2 * time.Second)
 		c.lose(0, 1, 2, 3)
@@ -125,7 +125,7 @@ func TestCompactedGapWaitsForAnIntactReplica(t *testing.T) {
 		if pass(20 * time.Second); c.nodes[3].stored(5) != nil {
 			c.Error("the patch has not waited for an intact replica")
 		}
-		_, err = c.nodes[1].acceptGap(features.GapRequest{})
+		_, err = c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		pass(20 * time.Second)
 		c.expectStored(5, c.nodes[1].stored(5))
@@ -134,13 +134,13 @@ func TestCompactedGapWaitsForAnIntactReplica(t *testing.T) {
 
 func TestGapTakesNoOutcomeFromBatchesThatWereGivenUp(t *testing.T) {
 	withLostMarker(t, "eee", func(c *clusterRig) {
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		pass(2 * time.Second)
 		epoch := c.nodes[1].topic("orders").Partitions[0].LeaderEpoch
 		c.nodes[3].overwrite(5, oneRecord(record.BuilderOptions{BaseOffset: 5, LeaderEpoch: epoch, Idempotent: true, Transactional: true, ProducerID: 8}))
 		c.lose(6, 1, 2, 3)
-		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true}); err != nil || len(gaps.Aborted) > 0 {
+		if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true}); err != nil || len(gaps.Aborted) > 0 {
 			c.Errorf("%+v, %v", gaps, err)
 		}
 	})
@@ -151,7 +151,7 @@ func TestGapReadsEveryResponseOfACompactedReplica(t *testing.T) {
 		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
 			return response[:8+record.Batch(response[8:]).SizeBytes()], nil
 		})
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		c.expectOutcome(true)
 	})
@@ -161,7 +161,7 @@ func TestGapFollowsACompactionUnderAnEarlierPolicy(t *testing.T) {
 	withLostMarker(t, "ttp", func(c *clusterRig) {
 		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=delete", "retention.ms=-1"))
 		c.commit(meta.RecordCompaction{Partitions: []meta.PartitionDeletion{{Topic: c.nodes[1].topic("orders").ID, Deletion: meta.Deletion{Offset: 1}}}})
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		c.expectOutcome(true)
 	})
@@ -184,7 +184,7 @@ func TestRestoredTransactionIsDecidedWithoutAnIntactReplica(t *testing.T) {
 	for name, restored := range map[string][]int32{"leader": {1}, "follower": {3}, "all": {1, 2, 3}, "follower, unrecorded": {3}, "all, unrecorded": {1, 2, 3}} {
 		t.Run(name, func(t *testing.T) {
 			withLostMarker(t, "ppp", func(c *clusterRig) {
-				_, err := c.nodes[1].acceptGap(features.GapRequest{})
+				_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 				c.check(err)
 				pass(2 * time.Second)
 				if !strings.HasSuffix(name, "unrecorded") {
@@ -202,7 +202,7 @@ func TestRestoredTransactionIsDecidedWithoutAnIntactReplica(t *testing.T) {
 					c.Error("the restored log has taken a gap without its marker")
 				}
 				dryRun := name == "leader" // a simulated disk cannot set the followers' gap aside
-				gaps, err := c.nodes[1].acceptGap(features.GapRequest{Within: c.nodes[1].Damage()[0].Lost, DryRun: dryRun})
+				gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{Within: c.nodes[1].Damage()[0].Lost, DryRun: dryRun})
 				c.check(err)
 				if len(gaps.Aborted) > 0 {
 					c.Errorf("the command aborts %v", gaps.Aborted)
@@ -227,7 +227,7 @@ func TestGapDoesNotWaitForAReplacementFromRejectedReplicas(t *testing.T) {
 		pass(20 * time.Second)
 		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
 		pass(20 * time.Second)
-		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true}); err != nil || gaps.Lost.Count() != 1 {
+		if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true}); err != nil || gaps.Lost.Count() != 1 {
 			c.Errorf("%+v, %v", gaps, err)
 		}
 	})
@@ -239,7 +239,7 @@ func TestSecondAcceptanceOfAFullGap(t *testing.T) {
 			topic := c.nodes[1].topic("orders")
 			c.commit(meta.RecordGaps{Topic: topic.ID, Gaps: []meta.Gap{{From: 5, To: 6, Epoch: topic.Partitions[0].LeaderEpoch, Acceptance: 1}},
 				Markers: []meta.GapMarker{{Offset: 5, ProducerID: producer}}})
-			_, err := c.nodes[1].acceptGap(features.GapRequest{})
+			_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 			if (err == nil) != fits || !fits && !strings.Contains(err.Error(), "topic trim") {
 				c.Errorf("with the marker of producer %d: %v", producer, err)
 			}
@@ -278,7 +278,7 @@ func TestTransactionThatAGapAbortedIsNeitherServedNorCopied(t *testing.T) {
 		if got := c.nodes[2].fetch(4, readCommitted); got.Err == nil {
 			c.Error("the record is served")
 		}
-		if found := c.nodes[2].Damage(); !slices.ContainsFunc(found, func(d features.Damage) bool { return d.GivenUp && d.From == 4 }) { // a simulated disk cannot set it aside
+		if found := c.nodes[2].Damage(); !slices.ContainsFunc(found, func(d adminwire.Damage) bool { return d.GivenUp && d.From == 4 }) { // a simulated disk cannot set it aside
 			c.Errorf("the broker reports %+v", found)
 		}
 	})
@@ -289,7 +289,7 @@ func TestSecondAcceptanceKeepsATransactionWithoutAMarker(t *testing.T) {
 	withLostMarker(t, "ett", func(c *clusterRig) {
 		for _, witness := range []string{`{"End":7,"Open":{"7":4}}`, `{}`} {
 			c.changeResponses("broker.outcomes", func([]byte) ([]byte, error) { return []byte(witness), nil })
-			if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.Count() != 1 || len(gaps.Aborted) > 0 {
+			if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err != nil || gaps.Lost.Count() != 1 || len(gaps.Aborted) > 0 {
 				c.Fatalf("with the witness %s: %+v, %v", witness, gaps, err)
 			}
 			pass(2 * time.Second)
@@ -317,7 +317,7 @@ func TestPatchKeepsTheBatchOfAnAbortedTransaction(t *testing.T) {
 		})
 		c.lose(6, 1, 2, 3) // in another segment
 		pass(30 * time.Second)
-		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.String() != "6" || gaps.Unusable.Aborted {
+		if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err != nil || gaps.Lost.String() != "6" || gaps.Unusable.Aborted {
 			c.Fatalf("%+v, %v", gaps, err)
 		}
 		if pass(30 * time.Second); c.nodes[1].ordersLog() == restored {
@@ -346,7 +346,7 @@ func TestFollowerThatHasWaitedForTheOperatorIsPatched(t *testing.T) {
 			}
 			return response, nil
 		})
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		if pass(5 * time.Second); c.nodes[2].ordersLog() != follower {
 			c.Error("the follower's log was replaced")

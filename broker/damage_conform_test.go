@@ -5,8 +5,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/repairer"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
 )
 
 // RequestHandover asks the leader of partition 0 to pass it to this broker, as a preferred election does.

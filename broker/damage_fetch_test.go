@@ -11,10 +11,10 @@ import (
 
 	"ringlog/broker"
 	"ringlog/broker/internal/repairer"
+	"ringlog/broker/tier/objstore"
 	"ringlog/engine"
-	"ringlog/internal/repair"
-	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 // duringRead runs a function when its user waits for the engine.

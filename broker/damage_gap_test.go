@@ -14,10 +14,10 @@ import (
 	"ringlog/broker"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
 )
 
 // withFiveRecords commits the offsets 0 to 4 of "orders", each in its own batch.
@@ -72,7 +72,7 @@ func (n *rigNode) overwrite(offset int64, batch []byte) {
 	n.rig.check(err)
 }
 
-func (n *rigNode) acceptGap(q features.GapRequest) (features.Gaps, error) {
+func (n *rigNode) acceptGap(q adminwire.GapRequest) (adminwire.Gaps, error) {
 	return n.AcceptGap(n.rig.Context(), n.topic("orders"), q)
 }
 
@@ -80,7 +80,7 @@ func (n *rigNode) acceptGap(q features.GapRequest) (features.Gaps, error) {
 func (c *clusterRig) loseAndAccept(offset int64) {
 	c.Helper()
 	c.lose(offset, 1, 2, 3)
-	gaps, err := c.nodes[1].acceptGap(features.GapRequest{})
+	gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 	if c.check(err); gaps.Lost.Count() != 1 {
 		c.Fatalf("gave up %v", gaps.Lost)
 	}
@@ -105,7 +105,7 @@ func (c *clusterRig) expectStored(offset int64, want []byte) {
 func (c *clusterRig) expectGivenUp(id int32, offset int64) {
 	c.Helper()
 	for _, n := range c.nodes[1:] {
-		found := slices.DeleteFunc(n.Damage(), func(d features.Damage) bool { return d.State == features.DamageRepaired })
+		found := slices.DeleteFunc(n.Damage(), func(d adminwire.Damage) bool { return d.State == adminwire.DamageRepaired })
 		if n.NodeID() != id && len(found) > 0 || n.NodeID() == id && (len(found) != 1 || !found[0].GivenUp || found[0].From != offset || n.stored(offset) == nil) {
 			c.Errorf("broker %d reports %+v", n.NodeID(), found)
 		}
@@ -186,7 +186,7 @@ func TestSecondAcceptanceKeepsTheMarkersOfTheFirst(t *testing.T) {
 				for _, offset := range lost {
 					c.lose(offset, 1, 2, 3)
 				}
-				_, err := leader.acceptGap(features.GapRequest{})
+				_, err := leader.acceptGap(adminwire.GapRequest{})
 				c.check(err)
 				got := []byte("-----")
 				for offset := range got {
@@ -227,10 +227,10 @@ func TestGapIsAcceptedOnceByTwoCommands(t *testing.T) {
 		c.lose(2, 1, 2, 3)
 		c.nodes[3].calls.shut()
 		var commands sync.WaitGroup
-		var gaps [2]features.Gaps
+		var gaps [2]adminwire.Gaps
 		var errs [2]error
 		for i := range gaps {
-			commands.Go(func() { gaps[i], errs[i] = c.nodes[1].acceptGap(features.GapRequest{}) })
+			commands.Go(func() { gaps[i], errs[i] = c.nodes[1].acceptGap(adminwire.GapRequest{}) })
 		}
 		settle()
 		c.nodes[3].calls.open()
@@ -260,34 +260,34 @@ func (c *clusterRig) failCalls(method string) {
 func TestGapIsAcceptedOnlyIfItIsCertain(t *testing.T) {
 	for name, x := range map[string]struct {
 		prepare func(c *clusterRig)
-		request features.GapRequest
+		request adminwire.GapRequest
 		message string
 		lost    string
 	}{
-		"a dry run":          {func(*clusterRig) {}, features.GapRequest{DryRun: true}, "", "2"},
-		"other offsets":      {func(*clusterRig) {}, features.GapRequest{Within: features.Spans{{First: 3, Last: 4}}}, "more than 3-4", "2"},
-		"a broker is silent": {func(c *clusterRig) { c.nodes[3].calls.shut() }, features.GapRequest{}, "does not respond", ""},
+		"a dry run":          {func(*clusterRig) {}, adminwire.GapRequest{DryRun: true}, "", "2"},
+		"other offsets":      {func(*clusterRig) {}, adminwire.GapRequest{Within: adminwire.Spans{{First: 3, Last: 4}}}, "more than 3-4", "2"},
+		"a broker is silent": {func(c *clusterRig) { c.nodes[3].calls.shut() }, adminwire.GapRequest{}, "does not respond", ""},
 		"a follower is not compared": {func(c *clusterRig) {
 			c.nodes[3].frames.shut()
 			c.elect("orders", 2)
 			c.elect("orders", 1)
-		}, features.GapRequest{}, "still being compared", ""},
+		}, adminwire.GapRequest{}, "still being compared", ""},
 		"a copy cannot be fetched": {func(c *clusterRig) {
 			c.failCalls("broker.range")
 			c.lose(1, 1)
-		}, features.GapRequest{}, "cannot repair", ""},
-		"a replica cannot set records aside": {func(c *clusterRig) { c.failCalls("broker.trimmed") }, features.GapRequest{}, "cannot set them aside", "2"},
-		"a witness is silent":                {func(c *clusterRig) { c.failCalls("broker.outcomes") }, features.GapRequest{}, "may know the outcome", "2"},
+		}, adminwire.GapRequest{}, "cannot repair", ""},
+		"a replica cannot set records aside": {func(c *clusterRig) { c.failCalls("broker.trimmed") }, adminwire.GapRequest{}, "cannot set them aside", "2"},
+		"a witness is silent":                {func(c *clusterRig) { c.failCalls("broker.outcomes") }, adminwire.GapRequest{}, "may know the outcome", "2"},
 		"the metadata does not change": {func(c *clusterRig) {
 			c.recordingGaps.Store(new(func(meta.Command) (meta.Result, error) { return nil, context.DeadlineExceeded }))
-		}, features.GapRequest{}, "cannot record the gap", "2"},
+		}, adminwire.GapRequest{}, "cannot record the gap", "2"},
 		"the leader changes": {func(c *clusterRig) {
 			c.recordingGaps.Store(new(func(command meta.Command) (meta.Result, error) {
 				c.depose(c.nodes[1])
 				return c.Propose(c.Context(), command)
 			}))
-		}, features.GapRequest{}, broker.ErrNotLeader.Error(), "2"},
-		"the leader is deposed": {func(c *clusterRig) { c.depose(c.nodes[1]) }, features.GapRequest{}, broker.ErrNotLeader.Error(), ""},
+		}, adminwire.GapRequest{}, broker.ErrNotLeader.Error(), "2"},
+		"the leader is deposed": {func(c *clusterRig) { c.depose(c.nodes[1]) }, adminwire.GapRequest{}, broker.ErrNotLeader.Error(), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFiveRecords(t, func(c *clusterRig) {
@@ -318,7 +318,7 @@ func TestAcceptGapNeedsItsFeatureLevel(t *testing.T) {
 	withCluster(t, func(c *clusterRig) {
 		c.check(c.nodes[1].send(plainRecord()).result())
 		c.lose(0, 1, 2, 3)
-		_, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true})
 		if err == nil || !strings.Contains(err.Error(), "range-repair") {
 			c.Errorf("error %v", err)
 		}
@@ -333,7 +333,7 @@ func TestPatchFromReplicasNeedsItsFeatureLevel(t *testing.T) {
 		c.lose(0, 1)
 		c.lose(1, 2, 3)
 		pass(5 * time.Second)
-		if d := c.nodes[1].Damage(); len(d) != 1 || d[0].State != features.DamageLost || d[0].TrimTo != 1 {
+		if d := c.nodes[1].Damage(); len(d) != 1 || d[0].State != adminwire.DamageLost || d[0].TrimTo != 1 {
 			c.Errorf("%+v", d)
 		}
 	})
@@ -346,7 +346,7 @@ func TestFormerLeaderFillsNoGap(t *testing.T) {
 			defer c.elect("orders", 2)
 			return c.Propose(c.Context(), command)
 		}))
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		if c.expectError(err, broker.ErrNotLeader); c.nodes[1].stored(2) != nil {
 			c.Error("the follower has filled the gap")
 		}
@@ -361,7 +361,7 @@ func TestAcceptGapFailsIfTheGapRemains(t *testing.T) {
 			c.failCalls("broker.range")
 			return c.Propose(c.Context(), command)
 		}))
-		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), "more records have become unreadable") {
+		if _, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err == nil || !strings.Contains(err.Error(), "more records have become unreadable") {
 			c.Errorf("error %v", err)
 		}
 	})
@@ -371,7 +371,7 @@ func TestAcceptGapFailsIfARepairFails(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		c.failCalls("broker.range")
 		c.lose(2, 1)
-		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{})
 		c.expectError(err, broker.ErrLogOffline)
 	})
 }
@@ -385,7 +385,7 @@ func TestGapIncludesWhatACopyOnlySeemsToHave(t *testing.T) {
 		})
 		c.lose(2, 1, 2, 3)
 		c.lose(1, 1, 3)
-		gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+		gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true})
 		pass(5 * time.Second)
 		if d := c.nodes[1].Damage(); err != nil || gaps.Lost.String() != "1-2" || len(d) != 1 || d[0].Lost.String() != "1-2" {
 			c.Errorf("%+v, %v; status has %+v", gaps, err, d)
@@ -400,7 +400,7 @@ func TestReplicaWithOtherRecordsIsNamedBeforeAGap(t *testing.T) {
 			return response, nil
 		})
 		c.lose(2, 1, 3)
-		gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+		gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true})
 		if c.check(err); gaps.Lost.String() != "2" || !slices.Equal(gaps.Unusable.Brokers, []int32{2}) {
 			c.Errorf("%+v", gaps)
 		}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/record"
 )
 
@@ -16,7 +16,7 @@ func TestFollowerIsRefilledIfItsLeadersBatchesDoNotFit(t *testing.T) {
 		})
 		c.lose(2, 2, 3)
 		pass(5 * time.Second)
-		if d := c.nodes[2].Damage(); len(d) != 1 || d[0].State != features.DamageRepairing {
+		if d := c.nodes[2].Damage(); len(d) != 1 || d[0].State != adminwire.DamageRepairing {
 			c.Errorf("%+v", d)
 		}
 		pass(20 * time.Second)
@@ -46,7 +46,7 @@ func TestMatchedReplicaSuppliesBatchesOfAnotherEpoch(t *testing.T) {
 				}
 				pass(30 * time.Second)
 				if c.lost != "" {
-					if gaps, err := r.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.String() != c.lost {
+					if gaps, err := r.nodes[1].acceptGap(adminwire.GapRequest{}); err != nil || gaps.Lost.String() != c.lost {
 						t.Errorf("%+v, %v", gaps, err)
 					}
 					pass(30 * time.Second)

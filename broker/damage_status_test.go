@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/cluster/rpc"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
-func (n *rigNode) expectDamage(want ...features.DamageState) {
+func (n *rigNode) expectDamage(want ...adminwire.DamageState) {
 	n.rig.Helper()
-	if got := n.Damage(); !slices.EqualFunc(got, want, func(d features.Damage, state features.DamageState) bool { return d.State == state }) {
+	if got := n.Damage(); !slices.EqualFunc(got, want, func(d adminwire.Damage, state adminwire.DamageState) bool { return d.State == state }) {
 		n.rig.Fatalf("broker %d reports %+v, want %v", n.NodeID(), got, want)
 	}
 }
@@ -34,10 +34,10 @@ func (n *rigNode) stallRefill() {
 func TestRefillIsReportedAsRepairedOnlyAtItsEnd(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		c.nodes[3].stallRefill()
-		c.nodes[3].expectDamage(features.DamageRepairing)
+		c.nodes[3].expectDamage(adminwire.DamageRepairing)
 		c.heal()
 		pass(5 * time.Second)
-		c.nodes[3].expectDamage(features.DamageRepaired)
+		c.nodes[3].expectDamage(adminwire.DamageRepaired)
 	})
 }
 
@@ -46,12 +46,12 @@ func TestNewCorruptionTakesNoEarlierVerdict(t *testing.T) {
 		n := c.nodes[1]
 		c.lose(0, 1)
 		pass(2 * time.Second)
-		n.expectDamage(features.DamageRepaired)
+		n.expectDamage(adminwire.DamageRepaired)
 		for offset := range int64(2) {
 			c.lose(offset, 1, 2, 3)
-			n.expectDamage(features.DamageChecking)
+			n.expectDamage(adminwire.DamageChecking)
 			pass(2 * time.Second)
-			if n.expectDamage(features.DamageLost); n.Damage()[0].Lost.Count() != offset+1 {
+			if n.expectDamage(adminwire.DamageLost); n.Damage()[0].Lost.Count() != offset+1 {
 				c.Errorf("%+v", n.Damage())
 			}
 		}
@@ -87,8 +87,8 @@ func TestReplicaThatCannotBeJudgedMayHaveTheRecords(t *testing.T) {
 				prepare(c)
 				c.lose(2, 1, 2)
 				pass(2 * time.Second)
-				c.nodes[1].expectDamage(features.DamageWaiting)
-				_, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+				c.nodes[1].expectDamage(adminwire.DamageWaiting)
+				_, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true})
 				c.expectError(err, broker.ErrLogOffline)
 			})
 		})
@@ -106,7 +106,7 @@ func TestStatusStatesTheFullCostOfItsRemedies(t *testing.T) {
 		c.changeResponses("broker.outcomes", func([]byte) ([]byte, error) { return []byte("malformed"), nil })
 		c.lose(3, 1, 2, 3)
 		pass(3 * time.Second)
-		if d := c.nodes[1].Damage(); len(d) != 1 || !d[0].TrimDeletesRemote || d[0].Aborts != features.AbortsUnknown {
+		if d := c.nodes[1].Damage(); len(d) != 1 || !d[0].TrimDeletesRemote || d[0].Aborts != adminwire.AbortsUnknown {
 			c.Errorf("%+v", d)
 		}
 	})
@@ -118,7 +118,7 @@ func TestLogThatClosesDuringAPatchIsNotReportedAsRepaired(t *testing.T) {
 		c.failCalls("broker.range")
 		c.lose(2, 3)
 		pass(time.Second)
-		n.expectDamage(features.DamageRepairing)
+		n.expectDamage(adminwire.DamageRepairing)
 		n.closeDisk()
 		pass(time.Second)
 		n.expectDamage()

@@ -11,10 +11,10 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
 )
 
 // restoreInterrupted makes a log look like one from before the gap at offset 5, whose first compaction was interrupted.
@@ -35,7 +35,7 @@ func (c *clusterRig) expectReportedLoss(offsets string) {
 	if d := c.nodes[1].Damage()[0]; d.Lost.String() != offsets || !strings.Contains(d.Fixes()[0].Loss, "older values of its keys") {
 		c.Fatalf("the leader reports %+v", d)
 	}
-	if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || !gaps.Unusable.Aborted {
+	if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err != nil || !gaps.Unusable.Aborted {
 		c.Errorf("%+v, %v", gaps, err)
 	}
 }
@@ -48,14 +48,14 @@ func TestSuspectLeaderHandsOverAndIsReplaced(t *testing.T) {
 				restored, follower := c.nodes[1].ordersLog(), c.nodes[2].ordersLog()
 				c.nodes[1].restoreInterrupted()
 				c.lose(lost, 1, 2, 3)
-				if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), "hands over") {
+				if _, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err == nil || !strings.Contains(err.Error(), "hands over") {
 					c.Fatalf("on the suspect leader: %v", err)
 				}
 				pass(20 * time.Second)
 				if c.nodes[1].RequestHandover(c.Context(), c.nodes[1].topic("orders")) == nil {
 					c.Error("a preferred election has returned the leadership")
 				}
-				if gaps, err := c.nodes[2].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.Count() != 1 {
+				if gaps, err := c.nodes[2].acceptGap(adminwire.GapRequest{}); err != nil || gaps.Lost.Count() != 1 {
 					c.Fatalf("on its successor: %+v, %v", gaps, err)
 				}
 				if pass(30 * time.Second); c.nodes[1].ordersLog() == restored || c.nodes[2].ordersLog() != follower {
@@ -104,7 +104,7 @@ func TestRestoredLogWhoseMarkerHasExpiredIsFound(t *testing.T) {
 		c.nodes[1].overwrite(5, expired)
 		c.elect("orders", 2) // a new epoch starts a check, as a restart does
 		pass(2 * time.Second)
-		if found := c.nodes[1].Damage(); !slices.ContainsFunc(found, func(d features.Damage) bool { return d.From == 5 && d.State != features.DamageRepaired }) {
+		if found := c.nodes[1].Damage(); !slices.ContainsFunc(found, func(d adminwire.Damage) bool { return d.From == 5 && d.State != adminwire.DamageRepaired }) {
 			c.Errorf("the restored broker reports %+v", found)
 		}
 	})
@@ -194,7 +194,7 @@ func TestAcceptGapNamesRefillingReplicas(t *testing.T) {
 		c.lose(5, 1, 2)
 		c.nodes[3].frames.shut() // its refill cannot end
 		for _, dryRun := range []bool{true, false} {
-			if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: dryRun}); err != nil || !slices.Equal(gaps.Refilling, []int32{3}) {
+			if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: dryRun}); err != nil || !slices.Equal(gaps.Refilling, []int32{3}) {
 				c.Errorf("dry run %t: %+v, %v", dryRun, gaps, err)
 			}
 		}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 func TestCompactedTopicAcceptsOnlyTheTrimOfItsCorruption(t *testing.T) {
@@ -52,7 +52,7 @@ func TestGapSetsAsideWhatTheLeaderCanStillFind(t *testing.T) {
 		leader := c.nodes[2]
 		leader.writeSegment(leader.stored(0))
 		c.lose(0, 1, 2, 3)
-		_, err := leader.acceptGap(features.GapRequest{})
+		_, err := leader.acceptGap(adminwire.GapRequest{})
 		c.check(err)
 		leader.expectRefillSalvage("trim [0,1) accepted=true")
 	})
@@ -92,7 +92,7 @@ func TestGapFailsIfTheLeaderCannotSearchItsFiles(t *testing.T) {
 		directory := filepath.Join(leader.store.Disks()[0].Directory, leader.ordersLog().ID().String())
 		c.check(os.Symlink(directory, directory))
 		c.lose(2, 1, 2, 3)
-		if _, err := leader.acceptGap(features.GapRequest{}); err == nil || leader.stored(2) != nil {
+		if _, err := leader.acceptGap(adminwire.GapRequest{}); err == nil || leader.stored(2) != nil {
 			c.Errorf("the offset was given up, error %v", err)
 		}
 	})

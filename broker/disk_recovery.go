@@ -13,10 +13,10 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/repairer"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 // restartLogsRetry is the pause before the quorum is asked again to restart the logs of a disk.

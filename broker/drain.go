@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/cluster/rpc"
 	"ringlog/meta"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"ringlog/broker/internal/lagwatch"
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/group"
-	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 

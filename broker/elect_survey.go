@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 // A survey without a result is repeated after a pause that doubles, or as soon as the metadata changes.

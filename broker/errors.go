@@ -4,10 +4,10 @@ import (
 	"errors"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
 	"ringlog/engine"
-	"ringlog/internal/replication"
-	"ringlog/replica"
+	"ringlog/engine/replica"
+	"ringlog/group/coord"
+	"ringlog/replication"
 )
 
 // Errors of requests. A frontend gives each its code. Errors of packages record

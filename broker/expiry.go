@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"ringlog/group"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 )
 

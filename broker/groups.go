@@ -7,8 +7,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
-	"ringlog/coord"
 	"ringlog/group"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

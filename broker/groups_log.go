@@ -10,12 +10,12 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
-	"ringlog/coord"
 	"ringlog/engine"
-	"ringlog/internal/replication"
+	"ringlog/engine/replica"
+	"ringlog/group/coord"
 	"ringlog/meta"
 	"ringlog/record"
-	"ringlog/replica"
+	"ringlog/replication"
 )
 
 // groupBatchBytesMax is the size at which records of a step go on in another batch.

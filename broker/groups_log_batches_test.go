@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 )
 
 func TestCoordinatorBatchEndsOutsideAChain(t *testing.T) {

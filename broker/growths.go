@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
 	"ringlog/group"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

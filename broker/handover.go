@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/replication"
+	"ringlog/cluster/rpc"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
 	"ringlog/broker/internal/transaction"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/census"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/group/census"
 	"ringlog/meta"
 )
 

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"ringlog/engine"
-	"ringlog/lag"
+	"ringlog/group/lag"
 	"ringlog/meta"
 )
 

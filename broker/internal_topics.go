@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
-	"ringlog/lag"
+	"ringlog/group/lag"
 	"ringlog/meta"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 // leaderFault says why the leader of a partition cannot take records.

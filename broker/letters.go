@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/internal/queue"
-	"ringlog/internal/admission"
-	"ringlog/internal/deadletter"
+	"ringlog/group/deadletter"
 	"ringlog/meta"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // LogDir is one disk of this broker, and what its logs take.
@@ -30,7 +30,7 @@ type LogDir struct {
 	// logs that are being created, and what interrupted moves have left. It is set only if all partitions are described.
 	Held []engine.LogID
 	// Damage lists the replicas with corrupt or missing records. It is set only if all partitions are described.
-	Damage []features.Damage
+	Damage []adminwire.Damage
 	// ReservedBytes is preallocated for future records.
 	ReservedBytes int64
 }

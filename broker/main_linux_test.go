@@ -3,7 +3,7 @@ package broker_test
 import (
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -9,8 +9,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/repairer"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/cluster/rpc"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -113,7 +113,7 @@ func nomineesAfter(image *meta.Image, leaving meta.Member) (ids, withdrawn []int
 // removalWait is how long one request to remove a broker waits for it to delete its former replicas, or to set them aside.
 const removalWait = 5 * time.Second
 
-func (b *Broker) serveSalvageCounts(context.Context, struct{}) (features.SalvageCounts, error) {
+func (b *Broker) serveSalvageCounts(context.Context, struct{}) (adminwire.SalvageCounts, error) {
 	counts := b.Salvage().Counts()
 	counts.Stuck = b.repair.Remover.StuckLogs()
 	return counts, nil

@@ -9,13 +9,13 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/group"
-	"ringlog/internal/replication"
-	"ringlog/internal/salvage"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 	"ringlog/record"
-	"ringlog/replica"
+	"ringlog/replication"
+	"ringlog/replication/salvage"
 )
 
 // sealTimeout bounds one attempt to seal a mirrored partition.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/engine/replica"
 	"ringlog/meta"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // createMirror creates the mirror "east" with the topic "copy", which broker 1 leads.

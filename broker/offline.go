@@ -6,7 +6,7 @@ import (
 	"maps"
 
 	"ringlog/engine"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -67,7 +67,7 @@ func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, e
 		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", b.node.LogID(partition), "error", err)
 		return
 	}
-	remedy := "restore its files from a backup and restart, or go on with its intact records: ringlog cluster accept-loss " + features.Operands(topic.Name)
+	remedy := "restore its files from a backup and restart, or go on with its intact records: ringlog cluster accept-loss " + adminwire.Operands(topic.Name)
 	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", b.node.LogID(partition), "error", err, "do", remedy)
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 // offlineDisksInterval is how often a broker compares its disks with the metadata.

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 func sequencedPart(t *testing.T, topic string, partition, sequence int32) *ProducePart {

@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/replication"
+	"ringlog/cluster/rpc"
+	"ringlog/internal/adminwire"
+	"ringlog/replication"
 )
 
 // peerCalls has the methods that this package serves.
@@ -15,7 +15,7 @@ type peerCalls struct {
 	survivors     rpc.Stub[[]PartitionName, []survivor]
 	leaderFaults  rpc.Stub[leaderFaultsRequest, leaderFaultsResponse]
 	logSurvey     rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
-	salvageCounts rpc.Stub[struct{}, features.SalvageCounts]
+	salvageCounts rpc.Stub[struct{}, adminwire.SalvageCounts]
 }
 
 func (c *peerCalls) init(b *Broker) {

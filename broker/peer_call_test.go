@@ -3,7 +3,7 @@ package broker_test
 import (
 	"testing"
 
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 )
 

@@ -14,9 +14,9 @@ import (
 	"sync"
 
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/internal/base/limits"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 const (

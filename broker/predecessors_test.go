@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestSuccessorsAreBounded(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/internal/base/stages"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // Acks is what a produce waits for, as Kafka numbers it.

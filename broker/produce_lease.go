@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/replication"
+	"ringlog/replication"
 )
 
 var errLeaseExpired = fmt.Errorf("%w: it may have been replaced during the write, so the batch may be lost", ErrReplicaNotLeader)

@@ -8,9 +8,9 @@ import (
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
+	"ringlog/engine/replica"
 	"ringlog/meta"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // A client may split a batch that is too large and send it again, so the next one must not be stored first.

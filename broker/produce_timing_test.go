@@ -7,8 +7,8 @@ import (
 
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
+	"ringlog/group/txn"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/txn"
 )
 
 func TestWaitingForAFollowerCountsAsReplication(t *testing.T) {

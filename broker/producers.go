@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"ringlog/replica"
+	"ringlog/engine/replica"
 )
 
 // ActiveProducer is an idempotent producer that a partition remembers.

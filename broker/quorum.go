@@ -3,7 +3,7 @@ package broker
 import (
 	"slices"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -31,20 +31,20 @@ func (b *Broker) Quorum() (status QuorumStatus, ok bool) {
 }
 
 // Roles describes the members that are not both broker and controller.
-func (q *QuorumStatus) Roles(image *meta.Image) (roles features.Roles) {
+func (q *QuorumStatus) Roles(image *meta.Image) (roles adminwire.Roles) {
 	roles.PendingSettings = q.PendingSettings
 	for _, m := range image.MembersWith(meta.RoleBroker) {
 		roles.BrokersOnly = append(roles.BrokersOnly, m.ID)
 	}
 	for _, m := range image.MembersWith(meta.RoleController) {
-		described := features.Controller{ID: m.ID, Address: m.PeerAddress, Voter: m.Voter, State: features.ControllerFenced}
+		described := adminwire.Controller{ID: m.ID, Address: m.PeerAddress, Voter: m.Voter, State: adminwire.ControllerFenced}
 		if c, registered := image.Controller(m.ID); registered {
 			described.Version, described.SupportedLevel = c.Version, int16(c.Level)
 		}
 		if slices.Contains(q.Silent, m.ID) {
-			described.State = features.ControllerUnreachable
+			described.State = adminwire.ControllerUnreachable
 		} else if image.Alive(m.ID) {
-			described.State = features.ControllerUp
+			described.State = adminwire.ControllerUp
 		}
 		roles.Controllers = append(roles.Controllers, described)
 	}

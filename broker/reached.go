@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/lostlogs"
 	"ringlog/meta"
+	"ringlog/replication/lostlogs"
 )
 
 // reachedInterval lets a partition take ten million records a second without outrunning its record in the metadata.

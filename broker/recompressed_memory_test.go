@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // Who compresses anew waits while the engine has yet to take what others have, and goes on when it does.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/replication"
+	"ringlog/replication"
 )
 
 // DeleteToHighWatermark as an offset of DeleteRecords is the high watermark.

@@ -5,20 +5,20 @@ import (
 
 	"ringlog/broker/internal/repairer"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/lostlogs"
-	"ringlog/internal/salvage"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/lostlogs"
+	"ringlog/replication/salvage"
 )
 
 // Damage lists this broker's replicas that have corrupt or missing records, or are being or were just repaired. It waits
 // for no disk and no peer.
-func (b *Broker) Damage() (all []features.Damage) { return b.repair.Damage.List() }
+func (b *Broker) Damage() (all []adminwire.Damage) { return b.repair.Damage.List() }
 
 // AcceptGap gives up the offsets of a partition that no copy has. The leader stores batches without records in their
 // place, and the other replicas get those by repair or replication. It needs no high watermark, so it also works below
 // min.insync.replicas.
-func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequest) (gaps features.Gaps, err error) {
+func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q adminwire.GapRequest) (gaps adminwire.Gaps, err error) {
 	log, err := b.leaderLog(topic, q.Partition, LeaderEpochAny)
 	if err != nil || b.node.RealEngine == nil {
 		return gaps, err
@@ -27,7 +27,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 }
 
 // LostLogs returns the logs of this broker that are missing or corrupt, and that no leader can fill again. It does no I/O.
-func (b *Broker) LostLogs() []features.LostLog { return b.repair.Lost.List() }
+func (b *Broker) LostLogs() []adminwire.LostLog { return b.repair.Lost.List() }
 
 // GivenUpLogs counts the corrupt logs that this broker has replaced by empty ones, and keeps open until a leader has
 // filled those. The engine counts them as poisoned. It does no I/O.

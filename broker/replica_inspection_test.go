@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"ringlog/broker"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 )
 
 func TestFollowersReportOnlyTransactionsThatAreOpen(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
+	"ringlog/test/kit/testenv"
 )
 
 var shardedPartitions = testenv.Volume[int32](12, 24)

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/coord"
 	"ringlog/engine"
+	"ringlog/engine/replica"
+	"ringlog/group/coord"
 	"ringlog/meta"
-	"ringlog/replica"
 )
 
 func TestRestartsAreRoutineForACoordinator(t *testing.T) {

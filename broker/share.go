@@ -7,8 +7,8 @@ import (
 
 	"ringlog/broker/internal/queue"
 	"ringlog/group"
-	"ringlog/internal/base/queuetag"
-	"ringlog/internal/base/share"
+	"ringlog/group/queuetag"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

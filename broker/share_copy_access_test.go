@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 	"ringlog/record"
 )

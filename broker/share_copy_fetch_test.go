@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/base/share"
-	"ringlog/internal/repair"
+	"ringlog/group/share"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 func TestLagOfAnIdleQueueFollowsAnUncleanElection(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

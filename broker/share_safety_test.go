@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ringlog/broker/internal/queue"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 )
 
 // ShareSession is a worker of a share group on one broker, and the holder of its locks. It is safe for concurrent use.

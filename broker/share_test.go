@@ -12,8 +12,8 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/share"
-	"ringlog/internal/txn"
+	"ringlog/group/share"
+	"ringlog/group/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -7,9 +7,9 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/tiering"
+	"ringlog/broker/tier"
+	"ringlog/broker/tier/objstore"
 	"ringlog/engine"
-	"ringlog/internal/tier"
-	"ringlog/internal/tier/objstore"
 	"ringlog/record"
 )
 

@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"ringlog/internal/tier/objstore"
+	"ringlog/broker/tier/objstore"
 )
 
 // WrapRemoteStores applies wrap to the store of every broker that starts before the test ends.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/tier/objstore"
+	"ringlog/broker/tier/objstore"
 	"ringlog/meta"
 )
 

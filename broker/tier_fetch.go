@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"ringlog/broker/internal/tiering"
+	"ringlog/broker/tier"
 	"ringlog/engine"
 	"ringlog/internal/base/limits"
-	"ringlog/internal/tier"
 )
 
 const (

@@ -12,12 +12,12 @@ import (
 
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
+	"ringlog/broker/tier"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
-	"ringlog/internal/tier"
 	"ringlog/meta"
-	"ringlog/replica"
+	"ringlog/test/kit/testenv"
 )
 
 // tieredRig has the offsets 0 to 3 of "orders" in a segment each. All but the last are in both tiers.

@@ -7,12 +7,12 @@ import (
 	"fmt"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
+	"ringlog/engine/replica"
 	"ringlog/group"
-	"ringlog/internal/base/features"
-	"ringlog/internal/txn"
+	"ringlog/group/coord"
+	"ringlog/group/txn"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
-	"ringlog/replica"
 )
 
 // Errors of transactional produces; see package replica.
@@ -187,7 +187,7 @@ func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Ma
 
 // HangingTransactions returns those in the partitions that this broker leads. It waits for nothing. complete is false
 // while a coordinator is unavailable.
-func (b *Broker) HangingTransactions() (hanging []features.Hanging, complete bool) {
+func (b *Broker) HangingTransactions() (hanging []adminwire.Hanging, complete bool) {
 	return b.txns.Hanging()
 }
 

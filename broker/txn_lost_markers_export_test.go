@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"ringlog/internal/txn"
-	"ringlog/replica"
+	"ringlog/engine/replica"
+	"ringlog/group/txn"
 )
 
 // AbortLost makes one attempt to set aside and abort a transaction.

@@ -15,11 +15,11 @@ import (
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/salvage"
-	"ringlog/internal/txn"
+	"ringlog/engine/replica"
+	"ringlog/group/txn"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
-	"ringlog/replica"
+	"ringlog/replication/salvage"
 )
 
 // endWithoutMarkers completes a transaction whose markers reach no other broker.
@@ -401,7 +401,7 @@ func TestHangingTransactionIsAbortedOnceItsGapIsAccepted(t *testing.T) {
 				c.awaitHanging(leader)
 				c.lose(int64(offset), 1, 2, 3)
 				c.expectError(leader.AbortHanging(c.Context(), ordersPartition, p), broker.ErrCorruptLog)
-				_, err := leader.acceptGap(features.GapRequest{})
+				_, err := leader.acceptGap(adminwire.GapRequest{})
 				c.check(err)
 				pass(2 * time.Second)
 				c.awaitHanging(leader)

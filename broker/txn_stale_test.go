@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 )
 

@@ -10,7 +10,7 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )

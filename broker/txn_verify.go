@@ -5,8 +5,8 @@ import (
 
 	"ringlog/broker/internal/transaction"
 	"ringlog/engine"
+	"ringlog/group/txn"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )

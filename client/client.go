@@ -20,8 +20,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"ringlog/internal/auth/clientauth"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security/clientauth"
 	"ringlog/record"
 )
 

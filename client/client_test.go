@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestSingleBroker(t *testing.T) {

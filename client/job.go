@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	wire "ringlog/internal/nativewire"
 )
 

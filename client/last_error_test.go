@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/client"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // A slow failure, such as a rejected login, is usually in the middle of an attempt when the time runs out.

@@ -17,7 +17,7 @@ import (
 
 	"ringlog/client"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // forever is a Linger that no test waits out.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/client"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestCallbacksAndLag(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/client"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // A consumer reads from the follower in its rack, then from the leader alone, which the follower replaces uncleanly.

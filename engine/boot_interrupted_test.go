@@ -11,8 +11,8 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // Startup replaces one checkpoint for each shard. Whichever of them survive a power loss, an intact log opens whole,

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"ringlog/engine/bridge"
 	"ringlog/engine/plan"
+	"ringlog/engine/resync"
 	"ringlog/record"
 )
 
@@ -74,12 +74,12 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 }
 
 // search prepares the search for the place where the log continues after a corrupt batch at from.
-func (r *recovery) search(j *job, f *segmentFile, from mark) bridge.Search {
+func (r *recovery) search(j *job, f *segmentFile, from mark) resync.Search {
 	l := r.log
-	s := bridge.Search{
+	s := resync.Search{
 		Manifest: r.manifest, Segment: f.BaseOffset, Bytes: f.prepared,
-		From: bridge.Place{Position: from.position, Offset: from.offset}, Epoch: l.epochAt(from.offset),
-		Open:       func() bridge.Reader { return &segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}} },
+		From: resync.Place{Position: from.position, Offset: from.offset}, Epoch: l.epochAt(from.offset),
+		Open:       func() resync.Reader { return &segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}} },
 		RightEpoch: r.rightEpoch,
 	}
 	if r.hasCheckpoint {
@@ -89,7 +89,7 @@ func (r *recovery) search(j *job, f *segmentFile, from mark) bridge.Search {
 		s.Journal = r.merge.goesOn(l.gen)
 	}
 	if r.refuted.segment == f {
-		s.Index = bridge.Place{Position: r.refuted.position, Offset: r.refuted.offset}
+		s.Index = resync.Place{Position: r.refuted.position, Offset: r.refuted.offset}
 	}
 	return s
 }
@@ -109,7 +109,7 @@ type segmentReader struct {
 	walker
 }
 
-// View implements bridge.Reader. REQUIRES: the file is pinned.
+// View implements resync.Reader. REQUIRES: the file is pinned.
 func (r *segmentReader) View(position int64, size int, limit int64) ([]byte, error) {
 	if err := r.job.shard.files.open(r.job, r.file); err != nil {
 		return nil, err
@@ -118,13 +118,13 @@ func (r *segmentReader) View(position int64, size int, limit int64) ([]byte, err
 	return r.view(position), err
 }
 
-// Walk implements bridge.Reader.
+// Walk implements resync.Reader.
 func (r *segmentReader) Walk(position, limit int64, visit func(record.Batch) bool) (end int64, err error) {
 	end, _, err = r.walk(r.job, r.file, position, limit, func(batch record.Batch, _ int64) bool { return visit(batch) })
 	return end, err
 }
 
-// Release implements bridge.Reader.
+// Release implements resync.Reader.
 func (r *segmentReader) Release() { r.release() }
 
 // begun says whether the block in which a clean log ends has more than the log: a write to it needs no new checkpoint, and may have been torn. What
@@ -136,5 +136,5 @@ func (r *recovery) begun() bool {
 		return false
 	}
 	block := r.walker.blockAt(l.active, start)
-	return block == nil || !bridge.IsZero(block[l.next.position-start:])
+	return block == nil || !resync.IsZero(block[l.next.position-start:])
 }

@@ -11,8 +11,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // backlogRig has logs that are only on disk, and several times as large as the cold pool together.

@@ -12,7 +12,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // fillWithKeys produces records of so many keys until one is refused for lack of space, and returns the table that they make.

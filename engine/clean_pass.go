@@ -8,8 +8,8 @@ import (
 
 	"ringlog/engine/compact"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -266,7 +266,7 @@ func (p *cleanPass) count(c *compact.Copier, sources []*segmentFile, end int64) 
 func (p *cleanPass) write() error {
 	s := p.job.shard
 	step := min(s.queue.policy.TransferWindow(), int64(s.cleanChunks())*coldBytesMax/2)
-	if p.file.have < int(max(step, writepolicy.OverlapBytes)) {
+	if p.file.have < int(max(step, scheduler.OverlapBytes)) {
 		return nil
 	}
 	return p.file.write(p, plan.PieceBytes)

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // Reads that queue again after their first part hold all cold memory, while every worker waits for some.

@@ -7,7 +7,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // blocksStep is how many blocks are allocated at a time. There are at most two for
@@ -16,7 +16,7 @@ const blocksStep = 64
 
 // commit makes bytes that were written to segments durable. (journal.go makes appends durable without that.) One round
 // fsyncs all logs that wait, while writes go on, and what completes meanwhile is the next round. Rounds run back to back,
-// except that timers delay them for flush.ms and on a saturated device (writepolicy.Shard.SyncDelay).
+// except that timers delay them for flush.ms and on a saturated device (scheduler.Shard.SyncDelay).
 //
 // There are at most two rounds at a time: the front one, for logs whose appends
 // wait, and the back one, of a trim of the journal or of files that are to be closed.
@@ -104,7 +104,7 @@ func (l *Log) flushesItself() bool {
 
 // writingGroup reports whether the log's fsync waits for the rest of its direct writes.
 func (l *Log) writingGroup() bool {
-	writes := l.writes.count > 0 && l.unflushedBytes() < writepolicy.OverlapBytes
+	writes := l.writes.count > 0 && l.unflushedBytes() < scheduler.OverlapBytes
 	begins := l.awaitsWindow && l.unflushedBytes() <= plan.PieceBytes // with more, it may have to wait for all other writers
 	return l.path.Direct() && !l.config.relaxed() && (writes || begins)
 }
@@ -141,7 +141,7 @@ func (l *Log) unflushedBytes() int64 { return l.completed.total - l.flushed.tota
 // prefersJournal reports whether a direct log's writes have become small or rare. It needs an fsync to return to the journal.
 func (l *Log) prefersJournal() bool {
 	writes := int64(l.active.writesDone - l.active.writesFlushed)
-	return l.path.Direct() && writepolicy.Trickles(l.unflushedBytes(), writes, l.shard.since(l.lazy.since))
+	return l.path.Direct() && scheduler.Trickles(l.unflushedBytes(), writes, l.shard.since(l.lazy.since))
 }
 
 // wantsFlush says whether a log's completed batches should be durable now.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -197,8 +197,8 @@ func (l *Log) followChain(j *job, f *segmentFile, known *segment.Index, limit in
 // what its own chain of batches cannot confirm is fenced: up to the next mark that the index knows and
 // that holds what it should. nil: everything is as it should be now, and may be read again.
 func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
-	defer func(class writepolicy.Class) { j.class = class }(j.class)
-	j.class = writepolicy.Foreground // consumers and repairs may wait for the lock
+	defer func(class scheduler.Class) { j.class = class }(j.class)
+	j.class = scheduler.Foreground // consumers and repairs may wait for the lock
 	v := l.viewOf(f)
 	l.jobs++ // no move while it waits for the lock
 	defer func() { l.jobs-- }()

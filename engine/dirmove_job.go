@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/writepolicy"
 )
 
 const (
@@ -278,9 +278,9 @@ func (s *shard) post(f func(j *job) error) {
 
 // begin starts f on one of the disks, after the earlier steps there.
 func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
-	source, class := m.source.shard, writepolicy.Background
+	source, class := m.source.shard, scheduler.Background
 	if appendsWait := m.held != nil; appendsWait || m.fallsBehind && x == &m.target {
-		class = writepolicy.Foreground
+		class = scheduler.Foreground
 	}
 	c := &call{ended: make(chan struct{}), done: func(error) { source.inbox.send(message{}) }, run: func(j *job) error {
 		if err := x.lock.lock(j); err != nil {

@@ -13,8 +13,8 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // TestFailedSwitchKeepsTheLog lets random events follow a move between two of three disks whose switch fails. The log must

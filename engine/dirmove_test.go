@@ -15,8 +15,8 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // The log moves there and back under load. At every step the disks are copied as a crash would leave them.

@@ -12,8 +12,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 )
 
 type durableWatched struct{ *watched }
@@ -34,7 +34,7 @@ func policyRig(t *testing.T, config LogConfig) (*rig, *watched) {
 }
 
 func TestSmallFrameIsCommittedByOneWrite(t *testing.T) {
-	for size, flushes := range map[int]int{100: 0, writepolicy.DurableWriteMax: 1} {
+	for size, flushes := range map[int]int{100: 0, scheduler.DurableWriteMax: 1} {
 		r, w := policyRig(t, LogConfig{})
 		r.fill(1, size)
 		if f := r.log.Frontiers(); f.Durable != f.Next || w.asked[asked{disk.Flush, ".journal"}] != flushes {

@@ -12,7 +12,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/uring"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestHostDecisions(t *testing.T) {

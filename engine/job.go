@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/writepolicy"
 )
 
 // job is work of several steps, written as straight-line code: open, roll,
@@ -24,9 +24,9 @@ import (
 type job struct {
 	shard     *shard
 	name      string
-	work      stages.Work       // what its operations count as; set before the first
-	class     writepolicy.Class // of its next transfers
-	urgent    func() bool       // if set and true, its waiting transfers become foreground work
+	work      stages.Work     // what its operations count as; set before the first
+	class     scheduler.Class // of its next transfers
+	urgent    func() bool     // if set and true, its waiting transfers become foreground work
 	run       func(j *job)
 	condition func() bool             // set during until
 	next      func() (struct{}, bool) // nil before the first step
@@ -60,10 +60,10 @@ func (s *shard) startWork(work stages.Work, name string, f func(j *job)) *job {
 
 // countAs sets the kind of the job's work, and with it the priority of its transfers.
 func (j *job) countAs(work stages.Work) {
-	j.work, j.class = work, writepolicy.Foreground
+	j.work, j.class = work, scheduler.Foreground
 	switch work {
 	case stages.Compaction, stages.Deletion, stages.DiskMove, stages.Scrub:
-		j.class = writepolicy.Background
+		j.class = scheduler.Background
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // parkAtEnd starts a read at the high watermarks, which must wait.

@@ -9,8 +9,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 )
 
 // logJournal is what the journal keeps of a log.
@@ -46,7 +46,7 @@ type frame struct {
 	durable  bool // itself; it counts only when all earlier frames are durable too
 	next     *frame
 
-	measured writepolicy.Operation
+	measured scheduler.Operation
 }
 
 // frameBuffer is memory for consecutive frames. It is reused when all of them are written.
@@ -188,7 +188,7 @@ func (q *commitJournal) beginFrame(light bool) bool {
 	s := q.shard
 	starts := q.inFlight().StartsFrame(s.queue.bytes)
 	if light {
-		starts = writepolicy.Journal{Writing: q.writingLight, Flushing: q.flushing}.StartsFrame(0)
+		starts = scheduler.Journal{Writing: q.writingLight, Flushing: q.flushing}.StartsFrame(0)
 	}
 	if s.err != nil || !starts {
 		return false
@@ -418,14 +418,14 @@ func (l *Log) entryDurable(e *framed) {
 	if len(l.flushWaiters) > 0 {
 		l.wakeFlushWaiters()
 	}
-	if l.inFlight == 0 && l.path == writepolicy.Draining {
+	if l.inFlight == 0 && l.path == scheduler.Draining {
 		l.wantWrites()
 	}
 }
 
 // outOfJournal says that no list, frame or entry of the shard's journal knows the log.
 func (l *Log) outOfJournal() bool {
-	return l.inFlight == 0 && l.path == writepolicy.Journaling && l.entries.count == 0 &&
+	return l.inFlight == 0 && l.path == scheduler.Journaling && l.entries.count == 0 &&
 		!l.back.queued && !l.back.listed && !l.back.waiting && !l.staged.delayed
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // A frame becomes durable in one of two ways. On ext4 and XFS, a small frame that is due is written with RWF_DSYNC, which
@@ -125,8 +125,8 @@ func (q *commitJournal) acknowledge() {
 	}
 }
 
-func (q *commitJournal) inFlight() writepolicy.Journal {
-	return writepolicy.Journal{Writing: q.writing, Flushing: q.flushing, Unsynced: q.lastPlain > q.flushedTo}
+func (q *commitJournal) inFlight() scheduler.Journal {
+	return scheduler.Journal{Writing: q.writing, Flushing: q.flushing, Unsynced: q.lastPlain > q.flushedTo}
 }
 
 // combineFlush makes the write of f durable by itself if the policy wants that, and reports whether it did.

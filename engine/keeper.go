@@ -9,9 +9,9 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/writepolicy"
 )
 
 const (
@@ -529,7 +529,7 @@ func (j *job) pauseRemoval(bytes int64) error {
 	if err := j.sleep(max(pause, removePauseMin)); err != nil || j.shard.spaceRunsOut() {
 		return err
 	}
-	return j.awaitTurn(min(bytes, removeStep) / writepolicy.DeletionGain)
+	return j.awaitTurn(min(bytes, removeStep) / scheduler.DeletionGain)
 }
 
 // sleeper resumes a job when a timer fires.

@@ -3,7 +3,7 @@ package engine
 import (
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) {

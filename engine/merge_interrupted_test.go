@@ -11,7 +11,7 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/journal"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // countTails counts the tails of later startups by TornTail.Interrupted.

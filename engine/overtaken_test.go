@@ -8,7 +8,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // TestOvertakenJobs hangs each disk operation of each job in turn, while a change of the log runs to its end and new

@@ -14,8 +14,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // plainState is what a plain log holds. Each batch has two records, and the first may be trimmed in part.

@@ -10,8 +10,8 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // plainRig has a plain log and a commit journal, as package store does.

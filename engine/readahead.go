@@ -5,8 +5,8 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/internal/base/limits"
-	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -38,13 +38,13 @@ type stream struct {
 	urgency            aheadUrgency // while it is listed or read ahead
 	reserved           int64        // its part of streams.loading
 
-	class   writepolicy.Class // of its last read
-	busy    bool              // a worker serves from it
-	reading bool              // a worker reads ahead for it
-	listed  bool              // it waits for that
-	scout   bool              // it only fills the cache; see readahead_scout.go
-	dropped bool              // it is nobody's any more
-	waiter  *job              // of the worker that serves and waits for the one that reads
+	class   scheduler.Class // of its last read
+	busy    bool            // a worker serves from it
+	reading bool            // a worker reads ahead for it
+	listed  bool            // it waits for that
+	scout   bool            // it only fills the cache; see readahead_scout.go
+	dropped bool            // it is nobody's any more
+	waiter  *job            // of the worker that serves and waits for the one that reads
 
 	used                       time.Duration
 	older, newer               *stream

@@ -12,7 +12,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // reliefRig has the logs large, with 3 MB, and filler, which takes the rest of the disk.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestDiscardedBatchesAreReplacedAndReplayed(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"slices"
 
-	"ringlog/engine/bridge"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/engine/resync"
 	"ringlog/engine/segment"
 	"ringlog/record"
 )
@@ -212,10 +212,10 @@ func (r *repair) measure(d *damage, index *segment.Index) error {
 			d.to = at
 		}
 	}
-	open := func() bridge.Reader { return &segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}} }
-	search := bridge.Search{
+	open := func() resync.Reader { return &segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}} }
+	search := resync.Search{
 		Manifest: new(segment.Manifest), Segment: f.BaseOffset, Bytes: d.to.position, Open: open,
-		From:       bridge.Place{Position: d.from.position, Offset: d.from.offset},
+		From:       resync.Place{Position: d.from.position, Offset: d.from.offset},
 		Checkpoint: &segment.CheckpointLog{Segment: f.BaseOffset, Position: d.to.position, Offset: d.to.offset},
 		RightEpoch: func(batch record.Batch) bool { return l.follows(batch, batch.BaseOffset()) == nil },
 	}

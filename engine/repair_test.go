@@ -14,8 +14,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // copyOf returns a patch that supplies one batch at a time from a source that is compacted below cleaned.

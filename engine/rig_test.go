@@ -12,8 +12,8 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // epochCheckpoints makes every rig call EnableEpochCheckpoints.

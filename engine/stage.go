@@ -6,8 +6,8 @@ import (
 
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 )
 
 // A batch is not staged:
@@ -236,13 +236,13 @@ func (l *Log) mayDelay() bool {
 
 // flushIsNear reports whether flush.ms or flush.messages leaves no time to delay an acknowledged batch.
 func (l *Log) flushIsNear() bool {
-	return !writepolicy.Delayable(l.config.FlushMillis) || l.next.offset-l.durable >= l.config.FlushMessages
+	return !scheduler.Delayable(l.config.FlushMillis) || l.next.offset-l.durable >= l.config.FlushMessages
 }
 
 // queueDelaysFlush reports whether the write queue could keep a staged batch beyond flush.ms or flush.messages.
 func (l *Log) queueDelaysFlush() bool {
 	s := l.shard
-	backlogged := writepolicy.Backlogged(s.queue.longestWait(s))
+	backlogged := scheduler.Backlogged(s.queue.longestWait(s))
 	return (s.saturated() || s.queue.backlog(s) > 0) && l.flushIsNear() || backlogged && l.config.FlushMillis > 0
 }
 
@@ -263,7 +263,7 @@ func (l *Log) delaysWrites() bool {
 	if min(l.pending(), l.unsubmitted()) >= plan.PieceBytes {
 		x.due = max(x.due, sent+1)
 	}
-	return x.due <= sent && l.path != writepolicy.Writing
+	return x.due <= sent && l.path != scheduler.Writing
 }
 
 // expire sends the delayed logs to the device.

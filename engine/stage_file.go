@@ -10,8 +10,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 )
 
 // A write to the mapping faults after the kernel has written the page back, and the fault can wait for write-back
@@ -47,7 +47,7 @@ type stageFile struct {
 // stageDemand counts relaxed appends from one prefault to the next.
 type stageDemand struct {
 	period    int
-	now, last writepolicy.Relaxed
+	now, last scheduler.Relaxed
 }
 
 func (d *stageDemand) delay() time.Duration { return max(d.now.Delay(), d.last.Delay()) }
@@ -67,7 +67,7 @@ func (f *stageFile) nextRingBytes(s *shard) int64 {
 		f.largeUntil = s.now + stageLarge
 	}
 	if f.demand = (stageDemand{period: f.demand.period + 1, last: f.demand.now}); s.now < f.largeUntil {
-		return writepolicy.StageFileBytes(s.journal.size)
+		return scheduler.StageFileBytes(s.journal.size)
 	}
 	return small
 }
@@ -118,7 +118,7 @@ func (f *stageFile) keep(j *job) {
 
 func (f *stageFile) prepare(j *job) error {
 	s := j.shard
-	ring := segment.Ring{Store: s.journal.store, Bytes: writepolicy.StageFileBytes(s.journal.size)}
+	ring := segment.Ring{Store: s.journal.store, Bytes: scheduler.StageFileBytes(s.journal.size)}
 	if f.memory == nil {
 		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.slot), Length: segment.RingHeadBytes + ring.Bytes}
 		if err := s.space.take(j, op.Length); err != nil {

@@ -15,8 +15,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // crashRig is a rig on a crash disk, started and opened.

@@ -5,7 +5,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // transfer is a job's read or write of a range of a file. The scheduler sends it to the device in pieces (transfer_queue.go).
@@ -13,7 +13,7 @@ import (
 // they do not wait for the scheduler.
 type transfer struct {
 	job     *job
-	class   writepolicy.Class
+	class   scheduler.Class
 	pieces  []transferPiece
 	sent    int       // of pieces
 	pending int       // pieces that have not completed
@@ -24,8 +24,8 @@ type transfer struct {
 type transferPiece struct {
 	op       disk.Operation
 	transfer *transfer
-	class    writepolicy.Class // when it was sent
-	measured writepolicy.Operation
+	class    scheduler.Class // when it was sent
+	measured scheduler.Operation
 }
 
 // start begins the transfer. If the job has an earlier one, after names it; it may be nil.
@@ -35,13 +35,13 @@ func (t *transfer) start(j *job, kind disk.Kind, file disk.File, data []byte, of
 	}
 	*t = transfer{job: j, class: j.class, pieces: t.pieces[:0]}
 	if j.shard.spaceRunsOut() { // compaction, uploads and moves all free space
-		t.class = writepolicy.Foreground
+		t.class = scheduler.Foreground
 	}
 	for from := 0; from < len(data); from += plan.PieceBytes {
 		piece := data[from:min(from+plan.PieceBytes, len(data))]
 		t.pieces = append(t.pieces, transferPiece{
 			op:       disk.Operation{Kind: kind, File: file, Buffer: piece, Offset: offset + int64(from)},
-			measured: writepolicy.Operation{Bytes: int64(len(piece)), Read: kind == disk.Read},
+			measured: scheduler.Operation{Bytes: int64(len(piece)), Read: kind == disk.Read},
 		})
 	}
 	t.enqueue(after)
@@ -141,7 +141,7 @@ func (j *job) writeCopy(file disk.File, data []byte, offset int64) error {
 	if err := j.writePieces(file, data, offset, &j.shard.counters.otherBytes); err != nil {
 		return err
 	}
-	endsInterval := (offset+int64(len(data)))/writepolicy.OverlapBytes > offset/writepolicy.OverlapBytes
+	endsInterval := (offset+int64(len(data)))/scheduler.OverlapBytes > offset/scheduler.OverlapBytes
 	if endsInterval && j.shard.queue.policy.Appending {
 		return j.flush(file)
 	}
@@ -152,7 +152,7 @@ func (j *job) writeCopy(file disk.File, data []byte, offset int64) error {
 // system passes to the device later.
 func (j *job) awaitTurn(bytes int64) error {
 	t := &j.transfer
-	*t = transfer{job: j, class: j.class, pieces: append(t.pieces[:0], transferPiece{measured: writepolicy.Operation{Bytes: bytes}})}
+	*t = transfer{job: j, class: j.class, pieces: append(t.pieces[:0], transferPiece{measured: scheduler.Operation{Bytes: bytes}})}
 	t.enqueue(nil)
 	return t.wait()
 }

@@ -8,8 +8,8 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
-	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -235,7 +235,7 @@ func TestJournalReplayTakesLargeStepsOnASlowDevice(t *testing.T) {
 		d.latency = 0
 		r.open()
 		r.expect(all, r.readAll(0))
-		if large := d.largestWrite > 4; large != slow || r.log.shard.transfers.stepHolders[writepolicy.Foreground] != nil {
+		if large := d.largestWrite > 4; large != slow || r.log.shard.transfers.stepHolders[scheduler.Foreground] != nil {
 			t.Errorf("at %v, the largest write had %d pieces; steps are held by %v", latency, d.largestWrite, r.log.shard.transfers.stepHolders)
 		}
 		r.close()
@@ -243,7 +243,7 @@ func TestJournalReplayTakesLargeStepsOnASlowDevice(t *testing.T) {
 }
 
 // chase gives each heavy log so many streams.
-func (r *writeRig) chase(readers int, class writepolicy.Class) {
+func (r *writeRig) chase(readers int, class scheduler.Class) {
 	for _, l := range r.targets {
 		for range readers {
 			l.streams = &stream{class: class, nextOfLog: l.streams}
@@ -255,13 +255,13 @@ func (r *writeRig) chase(readers int, class writepolicy.Class) {
 func TestLaggingReadersGainOnASaturatedDisk(t *testing.T) {
 	for _, c := range []struct {
 		readers     int
-		class       writepolicy.Class
+		class       scheduler.Class
 		least, most float64 // bytes read for each appended one
 	}{
-		{0, writepolicy.Foreground, 0.5, 1.3},
-		{1, writepolicy.Foreground, 1.4, 2.5},
-		{3, writepolicy.Foreground, 3.1, 5},
-		{3, writepolicy.Background, 0.5, 1.3},
+		{0, scheduler.Foreground, 0.5, 1.3},
+		{1, scheduler.Foreground, 1.4, 2.5},
+		{3, scheduler.Foreground, 3.1, 5},
+		{3, scheduler.Background, 0.5, 1.3},
 	} {
 		appends := bulkLoad.with(func(l *writeLoad) { l.lightRate = 100 })
 		r := newWriteRig(t, jitteryVolume, appends)
@@ -320,7 +320,7 @@ func TestOneWalkAtATimeTakesLargeSteps(t *testing.T) {
 		}
 	}
 	d.runUntil(r.rig, func() bool { return ended == len(walkers) })
-	if holder := s.transfers.stepHolders[writepolicy.Foreground]; large != 1 || holder != nil {
+	if holder := s.transfers.stepHolders[scheduler.Foreground]; large != 1 || holder != nil {
 		t.Errorf("%d walks took large steps, which %v still holds", large, holder)
 	}
 }

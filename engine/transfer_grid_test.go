@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine/scheduler"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/testkit/testenv"
-	"ringlog/internal/writepolicy"
+	"ringlog/test/kit/testenv"
 )
 
 var (
@@ -98,7 +98,7 @@ func checkShares(t *testing.T, device deviceModel, appends writeLoad, reads, bac
 	if min(got.megabytes, got.moved[0]) < foreground/3 {
 		t.Error("appends and reads must each have a third")
 	}
-	if share := foreground / writepolicy.BackgroundShare; got.moved[1] < share/2 || got.moved[1] > 2*share {
+	if share := foreground / scheduler.BackgroundShare; got.moved[1] < share/2 || got.moved[1] > 2*share {
 		t.Errorf("background work must have about %.1f MB/s", share)
 	}
 	if bound, _ := device.lightBounds(appends); got.lightP50 > bound*3/2 {
@@ -125,10 +125,10 @@ func TestBackgroundWorkYieldsToConsumers(t *testing.T) {
 	read, cleaned := r.startTransfers(transferLoad{work: stages.ColdRead, jobs: 8}), r.startTransfers(compaction.on(1))
 	r.run(appends, time.Second)
 	got, rate := r.runMixed(appends, time.Second, read, cleaned), jitteryVolume.pieceRate()
-	if got.moved[0] < 0.8*rate || got.moved[1] < rate/writepolicy.BackgroundShare/2 {
+	if got.moved[0] < 0.8*rate || got.moved[1] < rate/scheduler.BackgroundShare/2 {
 		t.Error(got)
 	}
-	if pace, m := r.step.BackgroundPace(), r.metrics(); pace.Slowdown != writepolicy.BackgroundShare || m.BackgroundSlowdown != pace.Slowdown {
+	if pace, m := r.step.BackgroundPace(), r.metrics(); pace.Slowdown != scheduler.BackgroundShare || m.BackgroundSlowdown != pace.Slowdown {
 		t.Errorf("the slowdown is %d, and its metric %d", pace.Slowdown, m.BackgroundSlowdown)
 	}
 	if waited := r.step.Disks()[0].WaitedFor; waited < time.Second {
@@ -278,7 +278,7 @@ func TestAppendsEarnNothingForWorkThatIsNotRunning(t *testing.T) {
 	}
 	moved := r.startTransfers(transferLoad{work: stages.Scrub, jobs: 4})
 	r.run(bulkLoad, time.Second)
-	if got := r.runMixed(bulkLoad, time.Second, moved); got.moved[0] > 2*got.megabytes/writepolicy.BackgroundShare {
+	if got := r.runMixed(bulkLoad, time.Second, moved); got.moved[0] > 2*got.megabytes/scheduler.BackgroundShare {
 		t.Error(got)
 	}
 }
@@ -313,7 +313,7 @@ func TestTransfersSlowDownForCommitsThatFlushTheirWrites(t *testing.T) {
 	alone := r.run(trickle, time.Second)
 	moved := r.startTransfers(transferLoad{work: stages.Compaction, jobs: 1, writes: true})
 	r.run(trickle, 2*time.Second)
-	if got := r.runMixed(trickle, 4*time.Second, moved); got.p50 > 2*alone.p50 || got.moved[0] < device.drain/writepolicy.BackgroundShare*0.9 {
+	if got := r.runMixed(trickle, 4*time.Second, moved); got.p50 > 2*alone.p50 || got.moved[0] < device.drain/scheduler.BackgroundShare*0.9 {
 		t.Errorf("alone: p50 %v; then %v", alone.p50, got)
 	}
 }

@@ -4,17 +4,17 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/engine/scheduler"
 	"ringlog/internal/base/pacing"
-	"ringlog/internal/writepolicy"
 )
 
 // transferQueue holds a shard's transfers until the scheduler admits their pieces. Package writepolicy decides.
 type transferQueue struct {
-	queues [writepolicy.Classes]deque[*transfer]
+	queues [scheduler.Classes]deque[*transfer]
 	timer  timer
 	added  bool // a transfer has been queued since serve
 
-	stepHolders [writepolicy.Classes]*job // see claimStep
+	stepHolders [scheduler.Classes]*job // see claimStep
 }
 
 // expire only makes the shard turn.
@@ -25,7 +25,7 @@ func (q *transferQueue) serve(s *shard) {
 	s.timers.clear(&q.timer)
 	q.added = false
 	q.promoteUrgent()
-	for class := range writepolicy.Classes {
+	for class := range scheduler.Classes {
 		queue := &q.queues[class]
 		for queue.count > 0 && q.sendFirst(s, class) {
 		}
@@ -36,18 +36,18 @@ func (q *transferQueue) serve(s *shard) {
 // promoteUrgent moves the background transfers that somebody has begun to wait for. On a slow and busy disk, their share
 // could take a minute.
 func (q *transferQueue) promoteUrgent() {
-	background := &q.queues[writepolicy.Background]
+	background := &q.queues[scheduler.Background]
 	for range background.count {
 		t := background.pop()
 		if urgent := t.job.urgent; urgent != nil && urgent() {
-			t.class = writepolicy.Foreground
+			t.class = scheduler.Foreground
 		}
 		q.queues[t.class].push(t)
 	}
 }
 
 // sendFirst takes the next step for the oldest transfer of a class, and reports false if that has to wait.
-func (q *transferQueue) sendFirst(s *shard, class writepolicy.Class) bool {
+func (q *transferQueue) sendFirst(s *shard, class scheduler.Class) bool {
 	queue := &q.queues[class]
 	t := *queue.front()
 	if t.job.abandoned {
@@ -72,7 +72,7 @@ func (q *transferQueue) sendFirst(s *shard, class writepolicy.Class) bool {
 }
 
 // admits reports whether a piece may start now. Otherwise the shard turns again when that may have changed.
-func (q *transferQueue) admits(s *shard, class writepolicy.Class) bool {
+func (q *transferQueue) admits(s *shard, class scheduler.Class) bool {
 	policy, probes := &s.queue.policy, s.volume.writes.probes()
 	at := policy.TransferAt(s.now, class, probes)
 	if at <= s.now {
@@ -133,16 +133,16 @@ func (s *shard) transfersIdle() bool {
 	return !slices.ContainsFunc(s.volume.shards, func(other *shard) bool { return other.counters.transferring.Load() })
 }
 
-func (d *sharedDevice) probes() writepolicy.Probes {
-	return writepolicy.Probes{Write: time.Duration(d.probeAt.Load()), Transfer: time.Duration(d.transferProbeAt.Load())}
+func (d *sharedDevice) probes() scheduler.Probes {
+	return scheduler.Probes{Write: time.Duration(d.probeAt.Load()), Transfer: time.Duration(d.transferProbeAt.Load())}
 }
 
 // class returns the priority of the read's transfers.
-func (r *Read) class() writepolicy.Class {
+func (r *Read) class() scheduler.Class {
 	if r.Background {
-		return writepolicy.Background
+		return scheduler.Background
 	}
-	return writepolicy.Foreground
+	return scheduler.Foreground
 }
 
 // uploadMemory is how long after an upload has read a log that more are expected. It covers the wait for other logs' uploads.
@@ -152,13 +152,13 @@ const uploadMemory = time.Minute
 func (l *Log) backgroundCost() int64 {
 	switch {
 	case l.config.Compact && l.shard.cleaner.running:
-		return writepolicy.CompactionCost
+		return scheduler.CompactionCost
 	case l.shard.now < l.uploadsUntil:
-		return writepolicy.UploadCost
+		return scheduler.UploadCost
 	case l.copying && l.shard.queue.policy.SlowTransfers():
-		return writepolicy.SlowMoveCost
+		return scheduler.SlowMoveCost
 	case l.copying:
-		return writepolicy.MoveCost
+		return scheduler.MoveCost
 	}
 	return 0
 }
@@ -166,8 +166,8 @@ func (l *Log) backgroundCost() int64 {
 // laggingReaders counts the consumers and followers that read the log from disk, up to as many as earn a share. Uploads
 // and searches have streams too, but they are background work.
 func (l *Log) laggingReaders() (count int) {
-	for s := l.streams; s != nil && count < writepolicy.ChasersMax; s = s.nextOfLog {
-		if s.class == writepolicy.Foreground {
+	for s := l.streams; s != nil && count < scheduler.ChasersMax; s = s.nextOfLog {
+		if s.class == scheduler.Foreground {
 			count++
 		}
 	}
@@ -177,7 +177,7 @@ func (l *Log) laggingReaders() (count int) {
 func (d *sharedDevice) pace() pacing.Pace {
 	pace := pacing.Pace{Slowdown: 1}
 	if d.published.backgroundYields.Load() {
-		pace.Slowdown = writepolicy.BackgroundShare
+		pace.Slowdown = scheduler.BackgroundShare
 	}
 	return pace
 }

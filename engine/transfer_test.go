@@ -9,15 +9,15 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/scheduler"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
 // classSpy notes the class of each piece that reaches the disk.
 type classSpy struct {
 	disk.Disk
-	pieces *[writepolicy.Classes]int
+	pieces *[scheduler.Classes]int
 }
 
 func (d classSpy) Submit(op *disk.Operation) {
@@ -27,8 +27,8 @@ func (d classSpy) Submit(op *disk.Operation) {
 	d.Disk.Submit(op)
 }
 
-func spyOnClasses(s *shard) *[writepolicy.Classes]int {
-	spy := classSpy{s.disk, new([writepolicy.Classes]int)}
+func spyOnClasses(s *shard) *[scheduler.Classes]int {
+	spy := classSpy{s.disk, new([scheduler.Classes]int)}
 	s.disk = spy
 	return spy.pieces
 }
@@ -36,11 +36,11 @@ func spyOnClasses(s *shard) *[writepolicy.Classes]int {
 func TestReadsAndTheirReadAheadHaveTheirClass(t *testing.T) {
 	for name, c := range map[string]struct {
 		background, aside bool
-		class             writepolicy.Class
+		class             scheduler.Class
 	}{
-		"consumer": {false, false, writepolicy.Foreground},
-		"search":   {true, false, writepolicy.Background},
-		"upload":   {true, true, writepolicy.Background},
+		"consumer": {false, false, scheduler.Foreground},
+		"search":   {true, false, scheduler.Background},
+		"upload":   {true, true, scheduler.Background},
 	} {
 		r, _ := behind(t, 100, 60_000)
 		pieces := spyOnClasses(r.log.shard)
@@ -53,7 +53,7 @@ func TestReadsAndTheirReadAheadHaveTheirClass(t *testing.T) {
 			offset = batches[len(batches)-1].LastOffset() + 1
 			read.Release()
 		}
-		if total := pieces[writepolicy.Foreground] + pieces[writepolicy.Background]; total == 0 || pieces[c.class] != total {
+		if total := pieces[scheduler.Foreground] + pieces[scheduler.Background]; total == 0 || pieces[c.class] != total {
 			t.Errorf("%s: pieces by class: %v", name, *pieces)
 		}
 		if readAhead := r.metrics().AheadBytes > 0; readAhead == c.aside || (r.log.backgroundCost() > 0) != c.aside {
@@ -68,7 +68,7 @@ func TestCompactionAndScrubAreBackgroundWork(t *testing.T) {
 	scrubbed, _, _ := restedRig(t, 400, scrubbing(4<<20))
 	for name, r := range map[string]*rig{"compaction": compacting, "scrub": scrubbed} {
 		pieces := spyOnClasses(r.log.shard)
-		if r.pass(scrubFirst + time.Second); pieces[writepolicy.Background] == 0 || pieces[writepolicy.Foreground] > 0 {
+		if r.pass(scrubFirst + time.Second); pieces[scheduler.Background] == 0 || pieces[scheduler.Foreground] > 0 {
 			t.Errorf("%s: pieces by class: %v", name, *pieces)
 		}
 	}
@@ -171,7 +171,7 @@ func TestCompactionIsForegroundWorkWhenSpaceRunsOut(t *testing.T) {
 	r.fillKeys(200, 7)
 	r.log.shard.relief.recentUntil = time.Hour
 	pieces := spyOnClasses(r.log.shard)
-	if r.pass(time.Minute); pieces[writepolicy.Background] > 0 || pieces[writepolicy.Foreground] == 0 {
+	if r.pass(time.Minute); pieces[scheduler.Background] > 0 || pieces[scheduler.Foreground] == 0 {
 		t.Errorf("pieces by class: %v", *pieces)
 	}
 }
@@ -182,7 +182,7 @@ func TestCorruptionScanIsForegroundWork(t *testing.T) {
 		t.Fatal(err)
 	}
 	pieces := spyOnClasses(r.log.shard)
-	if r.pass(scrubFirst + 5*time.Second); r.metrics().Corruptions != 1 || pieces[writepolicy.Foreground] == 0 {
+	if r.pass(scrubFirst + 5*time.Second); r.metrics().Corruptions != 1 || pieces[scheduler.Foreground] == 0 {
 		t.Errorf("%d corruptions, pieces by class: %v", r.metrics().Corruptions, *pieces)
 	}
 }
@@ -246,7 +246,7 @@ func TestAppendsEarnAMoveItsShare(t *testing.T) {
 	r.moveTo(1)
 	earned := false
 	for r.moving() {
-		earned = earned || r.log.backgroundCost() == writepolicy.MoveCost
+		earned = earned || r.log.backgroundCost() == scheduler.MoveCost
 		r.turn()
 	}
 	if after := r.log.backgroundCost(); !earned || after != 0 {
@@ -259,9 +259,9 @@ func TestStoppedCompactionFinishesItsTransferInTheForeground(t *testing.T) {
 	r := newDistantRig(t, nil)
 	s := r.log.shard
 	pieces := spyOnClasses(s)
-	r.runUntil(func() bool { return pieces[writepolicy.Background] > 0 })
+	r.runUntil(func() bool { return pieces[scheduler.Background] > 0 })
 	r.log.HoldCompaction(true)
-	if r.settle(); s.transfers.queues[writepolicy.Background].count > 0 || s.transfers.queues[writepolicy.Foreground].count == 0 {
+	if r.settle(); s.transfers.queues[scheduler.Background].count > 0 || s.transfers.queues[scheduler.Foreground].count == 0 {
 		t.Error("the waiting read has stayed background work")
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // Rule 7 and scenario 16: a cut across segments, with the power going at any step

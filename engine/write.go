@@ -8,7 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // logWrites turns the bytes of one log's tail into writes and keeps track of
@@ -44,10 +44,10 @@ type write struct {
 	op       disk.Operation
 	log      *Log
 	segment  *segmentFile
-	memory   []*buffer.Buffer      // of the chunks that it is written from
-	parts    [][]byte              // op.Buffer and op.More
-	bytes    int64                 // of parts
-	measured writepolicy.Operation // has no bytes until it is issued
+	memory   []*buffer.Buffer    // of the chunks that it is written from
+	parts    [][]byte            // op.Buffer and op.More
+	bytes    int64               // of parts
+	measured scheduler.Operation // has no bytes until it is issued
 	source   source
 	private  []byte // the copy of a tail block; nil otherwise
 	boundary mark   // the last batch end at or below its end
@@ -97,10 +97,10 @@ func (l *Log) mayWrite(idle bool) (full, tail, ok bool) {
 	case l.path.Direct() && l.mayDelay():
 		return true, l.staged.due > l.writes.boundary.offset, true // a partial block would be written again
 	case !l.shard.journal.enabled(), l.path.Direct() && l.config.relaxed():
-		idle = idle || l.path == writepolicy.Writing
+		idle = idle || l.path == scheduler.Writing
 		return idle, idle, true // a relaxed log does not wait for a flush to go on
 	case l.path.Direct():
-		return true, true, l.path == writepolicy.Writing
+		return true, true, l.path == scheduler.Writing
 	case l.back.allowed == backAll:
 		return true, true, true
 	}

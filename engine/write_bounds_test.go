@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // The bounds of the simulated grid. Each is what a plain strategy gets from the device's parameters.
@@ -51,7 +51,7 @@ func (m deviceModel) throughputFloor(l writeLoad) float64 {
 	journal := rate(2, 1/frame+1.0/operationBytesMax, m.slowestOf(gridDepth, frame))
 	size := max(window/float64(l.logs), float64(l.batchBytes))
 	requests := math.Ceil(size/operationBytesMax) + 2 // a partial block, and a part of the file system's commit
-	direct := rate(1+writepolicy.DirectOverhead/size, requests/size, m.slowestOf(1, min(size, operationBytesMax))+2*m.trip()+time.Duration(size/2/m.bandwidth()*1e9))
+	direct := rate(1+scheduler.DirectOverhead/size, requests/size, m.slowestOf(1, min(size, operationBytesMax))+2*m.trip()+time.Duration(size/2/m.bandwidth()*1e9))
 	return 0.85 * min(max(journal, direct)/1e6, cmp.Or(l.cpuMegabytes, math.Inf(1)))
 }
 
@@ -61,7 +61,7 @@ func (m deviceModel) lightBounds(l writeLoad) (p50, p99 time.Duration) {
 	piece := max(m.slowestOf(1, operationBytesMax), time.Duration(operationBytesMax/m.bandwidth()*1e9), time.Duration(2e9/m.requests()))
 	p50 = m.trip() + 2*max(piece, time.Millisecond/2)
 	if m.drain > 0 {
-		p50 += time.Duration(2 * writepolicy.OverlapBytes / m.bandwidth() * 1e9)
+		p50 += time.Duration(2 * scheduler.OverlapBytes / m.bandwidth() * 1e9)
 	}
 	if l.cpuMegabytes > 0 {
 		p50 += time.Duration(2 * float64(l.batchBytes) * 1e3 / l.cpuMegabytes)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 var smallVolume = deviceModel{latency: time.Millisecond, parallel: 64, megabytes: 125, operations: 3000, burst: 10 * time.Millisecond}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine/plan"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 var bulkLoad = writeLoad{logs: 4, batchBytes: 1_000_000, inFlight: 40}

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"ringlog/engine/plan"
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // writeQueue carries out package writepolicy, which explains it. It only delays and routes writes, and has no part in
 // what counts as durable. This file orders the logs, and write_window.go admits their writes.
 type writeQueue struct {
-	policy writepolicy.Shard
+	policy scheduler.Shard
 	forced bool // by Stepper.GroupWrites
 
 	light, logs deque[queuedLog] // those whose state is Queued
@@ -23,7 +23,7 @@ type writeQueue struct {
 	writer  *Log             // the first of them, during its call of submitWrites
 	sent    int64            // by the first of them
 
-	topics [topicMeters]writepolicy.Meter
+	topics [topicMeters]scheduler.Meter
 	admission
 
 	flushTimer timer
@@ -40,15 +40,15 @@ type queuedLog struct {
 
 // logRoute is a log's part of the write policy.
 type logRoute struct {
-	path         writepolicy.State
+	path         scheduler.State
 	awaitsWindow bool          // in writeQueue.writers
 	counted      int64         // bytes in writeQueue.bytes
 	uploadsUntil time.Duration // see backgroundCost
 	copying      bool          // to another disk
-	serial       int           // see writepolicy.Log
+	serial       int           // see scheduler.Log
 	topic        uint32        // index in writeQueue.topics
-	load         writepolicy.Meter
-	weight       writepolicy.Weight // at its last append
+	load         scheduler.Meter
+	weight       scheduler.Weight // at its last append
 }
 
 // topicMeter returns the meter for a label such as "orders-3".
@@ -56,7 +56,7 @@ func topicMeter(label string) uint32 {
 	return crc32.ChecksumIEEE([]byte(strings.TrimRight(label, "0123456789"))) % topicMeters
 }
 
-func (l *Log) inWriteQueue() bool { return l.path == writepolicy.Queued || l.awaitsWindow }
+func (l *Log) inWriteQueue() bool { return l.path == scheduler.Queued || l.awaitsWindow }
 
 // light reports whether the log goes ahead of the others, also with so many more bytes.
 func (l *Log) light(more int64) bool {
@@ -64,7 +64,7 @@ func (l *Log) light(more int64) bool {
 	if l.path.Direct() {
 		backlog = l.unsubmitted() + more
 	}
-	return l.shard.queue.policy.Light(l.weight) && backlog <= writepolicy.LightBytesMax
+	return l.shard.queue.policy.Light(l.weight) && backlog <= scheduler.LightBytesMax
 }
 
 // queued counts the logs that wait for a turn.
@@ -84,13 +84,13 @@ func (w *writeQueue) longestWait(s *shard) (wait time.Duration) {
 func (w *writeQueue) weigh(l *Log, bytes int64) {
 	l.load.Add(l.shard.now, bytes)
 	w.topics[l.topic].Add(l.shard.now, bytes)
-	l.weight = writepolicy.Weigh(l.load, w.topics[l.topic])
+	l.weight = scheduler.Weigh(l.load, w.topics[l.topic])
 }
 
 // takesReserve reports whether a batch may use the memory and journal space that are kept for light logs.
 func (l *Log) takesReserve(bytes int64) bool {
 	l.shard.queue.weigh(l, 0) // it may have been idle since it was heavy
-	return l.light(l.waiting.bytesUpTo(writepolicy.LightBytesMax) + bytes)
+	return l.light(l.waiting.bytesUpTo(scheduler.LightBytesMax) + bytes)
 }
 
 // appending counts a batch that is about to be added to the log.
@@ -106,7 +106,7 @@ func (w *writeQueue) appending(l *Log, bytes int64) {
 }
 
 // decide returns the log's next state, and the bytes that it applies to.
-func (l *Log) decide(hasTurn bool) (next writepolicy.State, pending int64) {
+func (l *Log) decide(hasTurn bool) (next scheduler.State, pending int64) {
 	s := l.shard
 	switch {
 	case l.usable() != nil:
@@ -116,7 +116,7 @@ func (l *Log) decide(hasTurn bool) (next writepolicy.State, pending int64) {
 		l.takeFlushed()
 		pending = l.pending()
 	}
-	return writepolicy.Decide(writepolicy.Log{
+	return scheduler.Decide(scheduler.Log{
 		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.inFlight > 0 && !s.faults.directInFlight.on(),
 		Relaxed: l.config.relaxed(), Staged: l.mayDelay(), Overwrite: pending > 0 && l.active.overwrites(), Serial: l.serial,
 		Deferred: l.defersCheckpoint(),
@@ -135,10 +135,10 @@ func (l *Log) route() {
 }
 
 // enter puts the log into a state, and starts what that state does.
-func (l *Log) enter(next writepolicy.State, pending int64) {
+func (l *Log) enter(next scheduler.State, pending int64) {
 	s, w, before := l.shard, &l.shard.queue, l.path
 	switch l.path = next; {
-	case next != writepolicy.Queued:
+	case next != scheduler.Queued:
 		pending = 0
 	case before == next:
 	case l.light(0):
@@ -148,9 +148,9 @@ func (l *Log) enter(next writepolicy.State, pending int64) {
 	}
 	w.bytes, l.counted = w.bytes+pending-l.counted, pending
 	switch next {
-	case writepolicy.Draining:
+	case scheduler.Draining:
 		s.journal.flushNow() // a relaxed log's entry would wait for the clock
-	case writepolicy.Writing, writepolicy.Syncing:
+	case scheduler.Writing, scheduler.Syncing:
 		if l.submitWrites(); l.writes.chunk == nil {
 			l.path = l.path.Submitted()
 		}
@@ -165,10 +165,10 @@ func (l *Log) enter(next writepolicy.State, pending int64) {
 func (l *Log) leaveDirect() {
 	early := l.shard.faults.leaveDirectEarly.on() && l.writes.count == 0 // bytes in flight would send the log direct again, without end
 	unsynced := l.writes.count > 0 || l.flushed.offset < l.completed.offset
-	if l.path != writepolicy.Syncing || l.awaitsWindow || unsynced && !early {
+	if l.path != scheduler.Syncing || l.awaitsWindow || unsynced && !early {
 		return
 	}
-	l.path = writepolicy.Journaling
+	l.path = scheduler.Journaling
 	l.takeFlushed()
 	if early {
 		l.restartRun(l.completed)
@@ -220,7 +220,7 @@ func (w *writeQueue) serveTurns(s *shard) {
 func (w *writeQueue) takeTurn(s *shard, queue *deque[queuedLog]) bool {
 	l, light := queue.front().log, queue == &w.light
 	next, pending := l.decide(true)
-	if pending > 0 && next == writepolicy.Journaling && !s.journal.add(l, light) {
+	if pending > 0 && next == scheduler.Journaling && !s.journal.add(l, light) {
 		return false
 	}
 	if !light {
@@ -230,7 +230,7 @@ func (w *writeQueue) takeTurn(s *shard, queue *deque[queuedLog]) bool {
 	w.inTurn = !light
 	l.enter(next, pending)
 	if w.inTurn = false; l.awaitsWindow { // the turn pays for the rest, or unfinished turns would pile up
-		w.sources[fromTurns].sent += min(l.unsubmitted(), writepolicy.OverlapBytes)
+		w.sources[fromTurns].sent += min(l.unsubmitted(), scheduler.OverlapBytes)
 	}
 	return true
 }
@@ -241,7 +241,7 @@ func (w *writeQueue) serveWriters(s *shard) {
 		l := w.writers.front().log
 		w.writer, l.awaitsWindow = l, false
 		l.route()
-		if w.writer = nil; l.awaitsWindow && w.sent < writepolicy.OverlapBytes {
+		if w.writer = nil; l.awaitsWindow && w.sent < scheduler.OverlapBytes {
 			return
 		}
 		w.writers.pop()
@@ -253,7 +253,7 @@ func (w *writeQueue) serveWriters(s *shard) {
 
 // admitsDirect reports whether the log may write a piece directly now. Otherwise it is routed again when it may.
 func (w *writeQueue) admitsDirect(l *Log) bool {
-	first := w.writers.count == 0 || w.writer == l && w.sent < writepolicy.OverlapBytes
+	first := w.writers.count == 0 || w.writer == l && w.sent < scheduler.OverlapBytes
 	switch {
 	case l.awaitsWindow:
 		return false

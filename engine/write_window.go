@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // source is one of the kinds of writes that share a shard's window. While several wait, each gets the same number of bytes.
@@ -44,8 +44,8 @@ type sharedDevice struct {
 	}
 
 	sync.Mutex
-	writepolicy.Device
-	logged   writepolicy.Load
+	scheduler.Device
+	logged   scheduler.Load
 	logAgain time.Duration
 }
 
@@ -82,7 +82,7 @@ func (d *sharedDevice) describe(now time.Duration, status *DiskStatus) {
 const loadLogInterval = time.Minute
 
 // saturated reports whether the device is short of bandwidth, so that optional writes should wait.
-func (s *shard) saturated() bool { return s.queue.policy.Load != writepolicy.Spare }
+func (s *shard) saturated() bool { return s.queue.policy.Load != scheduler.Spare }
 
 func (a *admission) waiting() bool {
 	return a.sources[fromTurns].waiting || a.sources[fromWriters].waiting || a.sources[fromWriteBack].waiting
@@ -92,7 +92,7 @@ func (a *admission) waiting() bool {
 func (w *writeQueue) backlog(s *shard) int64 {
 	switch {
 	case w.writers.count > 0, len(s.starved) > 0 && s.journal.full():
-		return writepolicy.OverlapBytes
+		return scheduler.OverlapBytes
 	case w.paced, w.sources[fromTurns].waiting:
 		return w.bytes
 	}
@@ -123,7 +123,7 @@ func (w *writeQueue) report(s *shard) {
 	}
 	storeChanged(&s.counters.slowdown, d.pace().Slowdown)
 	if changed || s.saturated() || w.policy.BackgroundYields() { // the state must end without further appends too
-		s.timers.set(&w.reportTimer, s.now+writepolicy.Period, w)
+		s.timers.set(&w.reportTimer, s.now+scheduler.Period, w)
 	}
 }
 
@@ -165,7 +165,7 @@ func (w *writeQueue) admits(s *shard, from source) bool {
 		}
 	}
 	if r := &s.commit.front; r.pending > 0 && w.policy.AwaitsFlush(s.since(r.startedAt), r.took, s.commit.unflushed) {
-		w.retryAt(s, s.now+writepolicy.Period)
+		w.retryAt(s, s.now+scheduler.Period)
 		return false
 	}
 	probeAt := time.Duration(s.volume.writes.probeAt.Load())
@@ -185,7 +185,7 @@ func (w *writeQueue) retryAt(s *shard, at time.Duration) {
 }
 
 // submitted counts a write that goes to the device now.
-func (w *writeQueue) submitted(s *shard, write *writepolicy.Operation, from source) {
+func (w *writeQueue) submitted(s *shard, write *scheduler.Operation, from source) {
 	w.sources[from].sent += write.Cost()
 	if write.At, write.Probe = s.now, w.probing && !write.Light; write.Probe {
 		w.scheduleProbe(s)
@@ -205,7 +205,7 @@ func (w *writeQueue) scheduleProbe(s *shard) {
 	}
 }
 
-func (w *writeQueue) completed(s *shard, write writepolicy.Operation, direct bool) {
+func (w *writeQueue) completed(s *shard, write scheduler.Operation, direct bool) {
 	w.policy.Completed(s.now, write, direct)
 	w.probing = false
 	w.publishUse(s)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine/plan"
-	"ringlog/internal/writepolicy"
+	"ringlog/engine/scheduler"
 )
 
 // allowance says what write-back may write of a log.
@@ -40,7 +40,7 @@ type pacer struct {
 	timer     timer
 
 	now        plan.Pace // as of the last turn, and what follows from it
-	limits     writepolicy.WriteBack
+	limits     scheduler.WriteBack
 	pieceBytes int64 // of a log gather before they are written back, as of the last frame
 	hurry      bool  // the shard closes
 

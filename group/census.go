@@ -3,7 +3,7 @@ package group
 import (
 	"slices"
 
-	"ringlog/internal/base/census"
+	"ringlog/group/census"
 )
 
 // visitsPerStepMax is about how many groups and offsets one step of a walk over all groups visits.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/coord"
-	"ringlog/internal/base/census"
+	"ringlog/group/census"
+	"ringlog/group/coord"
 )
 
 func TestWalksOverManyGroupsTakeBoundedSteps(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 )
 
 // noGeneration stands in answers that name no generation.

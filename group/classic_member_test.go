@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestPendingMembersAreBounded(t *testing.T) {

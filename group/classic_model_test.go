@@ -11,9 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"ringlog/coord"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/group/coord"
 	"ringlog/meta"
+	"ringlog/test/kit/testenv"
 )
 
 // A schedule has modelSegments, each of modelSteps that end in rest; with the 100 schedules that rapid draws it is a million

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

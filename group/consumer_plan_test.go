@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/group/coord"
 )
 
 // plannedGroup is a group of the size that the design is made for, each member with what it was told.

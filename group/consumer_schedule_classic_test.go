@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/group/coord"
 	"ringlog/meta"
+	"ringlog/test/kit/testenv"
 )
 
 // Any schedule of members, topics, lost answers, failed appends and restarts keeps the promises of KIP-848, as they can

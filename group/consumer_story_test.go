@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/coord"
-	"ringlog/internal/base/census"
+	"ringlog/group/census"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

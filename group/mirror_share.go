@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -3,8 +3,8 @@ package group
 import (
 	"testing"
 
-	"ringlog/coord"
-	"ringlog/internal/base/share"
+	"ringlog/group/coord"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

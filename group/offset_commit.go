@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"unicode/utf16"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

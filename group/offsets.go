@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 )
 
 // joined makes a classic group of one member, which is subscribed to topics, and returns its id and generation.

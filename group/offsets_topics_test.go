@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/coord"
-	"ringlog/internal/base/census"
+	"ringlog/group/census"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

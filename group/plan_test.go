@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/group/coord"
 	"ringlog/meta"
+	"ringlog/test/kit/testenv"
 )
 
 // plan is what it costs a group that one more member joins, until everybody has what it is to have.

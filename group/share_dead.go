@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"ringlog/coord"
-	"ringlog/internal/base/share"
+	"ringlog/group/coord"
+	"ringlog/group/share"
 )
 
 // Each page of a share-partition's dead jobs is a record of its own. A step stores the changed pages and the snapshot

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"hash/fnv"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

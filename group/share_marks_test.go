@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

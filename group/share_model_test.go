@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 )
 
 func (member *shareMember) isProxy() bool {

@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
+	"ringlog/group/share"
 	"ringlog/internal/base/planted"
-	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/coord"
-	"ringlog/internal/base/share"
+	"ringlog/group/coord"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

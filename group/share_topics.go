@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 )
 
 // The records of a consumer group, by the versions of their keys: Kafka's schemas

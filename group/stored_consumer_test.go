@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/group/coord"
 )
 
 // storedMember has every field set.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 )
 
 // groupMetadataBytesMax bounds a group's record: some 50,000 members with usual subscriptions. The topic's own

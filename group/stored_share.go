@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/coord"
-	"ringlog/internal/base/share"
+	"ringlog/group/coord"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -3,8 +3,8 @@ package group
 import (
 	"fmt"
 
-	"ringlog/coord"
-	"ringlog/internal/base/streams"
+	"ringlog/group/coord"
+	"ringlog/group/streams"
 )
 
 // The records of a streams group are Ringlog's own; docs/format/streams.md has their layout.

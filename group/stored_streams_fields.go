@@ -1,6 +1,6 @@
 package group
 
-import "ringlog/internal/base/streams"
+import "ringlog/group/streams"
 
 func writeList[T any](f *flexible, list []T, write func(T)) {
 	f.count(len(list))

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 

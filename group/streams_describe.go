@@ -1,6 +1,6 @@
 package group
 
-import "ringlog/internal/base/streams"
+import "ringlog/group/streams"
 
 // DescribeStreamsGroup requests a *StreamsGroupDescription.
 type DescribeStreamsGroup struct{ GroupID string }

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 )
 
 // StreamsEndpointPartitions lists the input partitions of one member's tasks, for routing interactive queries.

@@ -3,7 +3,7 @@ package group
 import (
 	"slices"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 

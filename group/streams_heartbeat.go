@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 )
 
 // StreamsTasks are a member's tasks by role.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 )
 
 // modelThread is a client. It starts tasks at once and stops them late.

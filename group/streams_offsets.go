@@ -5,7 +5,7 @@ package group
 import (
 	"fmt"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 )
 
 // checkCommit accepts an older epoch for tasks that the member has held since then. Heartbeats run concurrently with

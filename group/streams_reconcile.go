@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 )
 
 func (g *streamsGroup) isReconciled(member *streamsMember) bool {

@@ -1,7 +1,7 @@
 package group
 
 import (
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 

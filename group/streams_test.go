@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/coord"
-	"ringlog/internal/base/streams"
+	"ringlog/group/coord"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 

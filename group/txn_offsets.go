@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/coord"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
+	"ringlog/test/kit/testenv"
 )
 
 func besideOptions(b *fakeBroker) perf.BesideOptions {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/reqtimeout"
-	"ringlog/internal/bench/watchdog"
+	"ringlog/perf/watchdog"
 )
 
 // cluster is the control plane of a run: it finds out where the raw

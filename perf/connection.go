@@ -13,8 +13,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/bench/pacer"
-	"ringlog/internal/bench/wiretap"
+	"ringlog/perf/pacer"
+	"ringlog/perf/wiretap"
 )
 
 const (

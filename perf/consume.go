@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/bench/watchdog"
+	"ringlog/perf/watchdog"
 	"ringlog/record"
 )
 

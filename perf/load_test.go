@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
+	"ringlog/test/kit/testenv"
 )
 
 // serveBareArgument makes the test binary a bare server.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
-	"ringlog/internal/bench/watchdog"
+	"ringlog/perf/watchdog"
 )
 
 const nativeConsumeNote = "native client: the broker streams records, so requests count polls; bytes count record values, and latency is per record"

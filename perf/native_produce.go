@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
-	"ringlog/internal/bench/watchdog"
+	"ringlog/perf/watchdog"
 	"ringlog/record"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/bench/watchdog"
+	"ringlog/perf/watchdog"
 )
 
 // Produce runs a load against a Kafka broker. The report is returned beside an

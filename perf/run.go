@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/bench/watchdog"
+	"ringlog/perf/watchdog"
 )
 
 // target is a broker and the partitions that it leads.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/bench/watchdog"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
+	"ringlog/perf/watchdog"
+	"ringlog/test/kit/testenv"
 )
 
 func TestProduceTimesOut(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // Controller is this broker's part of the quorum and its copy of the metadata.

@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

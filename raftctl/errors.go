@@ -3,8 +3,8 @@ package raftctl
 import (
 	"errors"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // Errors of a Controller.

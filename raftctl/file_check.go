@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"ringlog/internal/cluster/raftnode"
+	"ringlog/raftctl/raftnode"
 )
 
 // bbolt goes on committing to a file that has lost its name, and the next startup would find none of that. A removed file

@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // ErrDiverged ends a Controller whose log has lost entries, or has committed others than the quorum. The node needs

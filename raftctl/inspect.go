@@ -9,8 +9,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // Inspection is what a metadata store holds, for people and tools: read without a

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"ringlog/internal/base/logqueue"
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // proposalsPerRound bounds how many waiting proposals share one flush.

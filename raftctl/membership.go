@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // Snapshot is the committed metadata from which a new member starts: see Options.Join.

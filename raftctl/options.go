@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 const (

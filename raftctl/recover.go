@@ -5,8 +5,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // Survivor is the metadata store of a stopped node that is to take over its cluster. To replace the store, call

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
+	"ringlog/raftctl/raftnode"
 )
 
 // The lost voters may have committed an entry without telling the survivor.

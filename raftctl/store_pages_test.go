@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
+	"ringlog/test/kit/testenv"
 )
 
 // newPageStore returns an open store that skips fsync, and a second descriptor of its file.

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"ringlog/internal/cluster/raftnode"
+	"ringlog/raftctl/raftnode"
 )
 
 // Messages queue while the loop waits for its disk, and the next fsync stores them all. One fsync for each would leave

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"ringlog/internal/cluster/raftnode"
+	"ringlog/raftctl/raftnode"
 )
 
 func TestAppendsThatArriveDuringAnFsyncShareTheNext(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/segment"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/record"
 	"ringlog/server/internal/nodedir"
 )
@@ -42,7 +42,7 @@ func restartWithCorruptBatch(t *testing.T, s *Server, offset int64) (restarted *
 	return start(t, testConfig(t, s.config.DataDir)), flip
 }
 
-func acceptGap(t *testing.T, s *Server, request features.GapRequest, wantLost string) features.Gaps {
+func acceptGap(t *testing.T, s *Server, request adminwire.GapRequest, wantLost string) adminwire.Gaps {
 	t.Helper()
 	topic, err := s.broker.Topic([]byte("t"))
 	mustSucceed(t, err)
@@ -62,9 +62,9 @@ func TestAcceptGapSparesAFileThatWasPutBack(t *testing.T) {
 	}
 	c.Close()
 	s, putBack := restartWithCorruptBatch(t, s, 1)
-	acceptGap(t, s, features.GapRequest{DryRun: true}, "1")
+	acceptGap(t, s, adminwire.GapRequest{DryRun: true}, "1")
 	putBack()
-	acceptGap(t, s, features.GapRequest{}, "")
+	acceptGap(t, s, adminwire.GapRequest{}, "")
 	if got := consume(t, s, "t", 3); !slices.Equal(got, []string{"0", "1", "2"}) {
 		t.Errorf("consumed %q", got)
 	}
@@ -84,7 +84,7 @@ func TestAcceptGapTakesNoOutcomeFromAnIncompleteReplica(t *testing.T) {
 	c.Close()
 	waitUntil(t, "the commit marker", func() bool { return logEnds(t, s, "t") == "5" })
 	s, _ = restartWithCorruptBatch(t, s, 2)
-	if aborted := acceptGap(t, s, features.GapRequest{}, "2").Aborted; len(aborted) != 1 || aborted[0].Span != (features.Span{First: 1, Last: 1}) {
+	if aborted := acceptGap(t, s, adminwire.GapRequest{}, "2").Aborted; len(aborted) != 1 || aborted[0].Span != (adminwire.Span{First: 1, Last: 1}) {
 		t.Errorf("aborted %+v, want offset 1", aborted)
 	}
 }

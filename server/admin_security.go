@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"slices"
 
-	"ringlog/frontend/admin"
-	"ringlog/internal/security"
+	"ringlog/admin/endpoint"
+	"ringlog/frontend/security"
 )
 
 const (
@@ -86,7 +86,7 @@ func (s *Server) adminHidesNames() bool {
 // mustHideNames reports whether the response to an admin request may not name topics and groups. A dedicated controller
 // has no client listener whose login it could check.
 func (s *Server) mustHideNames(ctx context.Context) bool {
-	if admin.Anonymous(ctx) {
+	if endpoint.Anonymous(ctx) {
 		return true
 	}
 	if !s.config.isController() || !s.started.Load() || s.web.Methods() != (security.LoginMethods{}) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/doctor"
-	"ringlog/doctor/gather"
+	"ringlog/admin/doctor"
+	"ringlog/admin/doctor/gather"
 	"ringlog/engine"
 	"ringlog/internal/base/affinity"
 )
@@ -83,7 +83,7 @@ func (r *resolved) placeHere(ctx context.Context) (*placement, *doctor.Placement
 // place has no side effects. Without CPU affinity it returns only facts.
 func (r *resolved) place(t *affinity.Topology, disks, interfaces []doctor.Device) (*placement, *doctor.Placement, error) {
 	request := affinity.Request{CPUs: r.pinnedCPUs, ShardsPerDisk: r.Shards / len(disks)}
-	if r.NetworkEngine == NetworkLoop && slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return !strings.HasSuffix(e.protocol, "SSL") }) {
+	if r.NetworkEngine == NetworkLoop && slices.ContainsFunc(r.clientEndpoints(), func(e *listenerConfig) bool { return !strings.HasSuffix(e.protocol, "SSL") }) {
 		request.Loops = r.NetworkLoops
 	}
 	for _, d := range disks {

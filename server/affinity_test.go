@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/doctor"
+	"ringlog/admin/doctor"
 	"ringlog/engine"
 	"ringlog/internal/base/affinity"
-	"ringlog/internal/testkit/sysfstest"
+	"ringlog/test/kit/sysfstest"
 )
 
 func TestImpossibleAffinityFailsStartup(t *testing.T) {

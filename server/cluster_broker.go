@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
 )

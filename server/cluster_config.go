@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"ringlog/cluster"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
 
@@ -58,7 +58,7 @@ var clusterSettings = []Setting{
 
 // peering is the resolved ClusterConfig of a node in a cluster.
 type peering struct {
-	endpoint
+	listenerConfig
 	seeds    []string
 	voters   int32 // see meta.JoinCluster
 	founding cluster.Founding
@@ -106,7 +106,7 @@ func (r *resolved) namesOnlySelf(entries []peerEntry) bool {
 		return only.id == r.nodeID
 	}
 	return only.port == cmp.Or(r.controllerListener.port, defaultPeerPort) && (only.namesLoopback() ||
-		slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return e.advertise(e.listen).host == only.host }))
+		slices.ContainsFunc(r.listeners, func(e *listenerConfig) bool { return e.advertise(e.listen).host == only.host }))
 }
 
 // resolveCluster sets r.peering unless the broker is standalone, and adds a cluster's defaults to configs.
@@ -166,7 +166,7 @@ func (r *resolved) resolvePeerAddresses(peers []peerEntry, own address) (err err
 	if p.listen, err = addressOr(r.Cluster.PeerAddr, cmp.Or(r.controllerListener, own, address{"127.0.0.1", defaultPeerPort})); err != nil {
 		return inSetting("peer-addr", err)
 	}
-	if slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return e.listen.clashes(p.listen) }) {
+	if slices.ContainsFunc(r.listeners, func(e *listenerConfig) bool { return e.listen.clashes(p.listen) }) {
 		return fmt.Errorf("peer-addr: %s is already a Kafka listener: each needs a port of its own", p.listen)
 	}
 	advertised, _ := parseListeners(r.AdvertisedAddr) // resolveListeners reports errors

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterview"
+	"ringlog/admin/health"
+	"ringlog/internal/adminwire"
 )
 
 // startView begins the history and lets peers query it. REQUIRES: every part has started.
@@ -45,7 +45,7 @@ func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
 
 func (s *Server) describeDisks() (disks []clusterview.Disk, sum clusterview.Disk) {
 	for _, d := range s.sampleDisks() {
-		disks = append(disks, clusterview.Disk{Path: d.Directory, Disk: features.DescribeDisk(d.Err, d.Full),
+		disks = append(disks, clusterview.Disk{Path: d.Directory, Disk: adminwire.DescribeDisk(d.Err, d.Full),
 			Replicas: d.Logs, Bytes: d.TotalBytes, FreeBytes: d.FreeBytes, KeptFreeBytes: d.shards.DiskFreeMin})
 		sum.Bytes += d.TotalBytes
 		sum.FreeBytes += d.FreeBytes

@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/drill/devcluster"
 	native "ringlog/client"
 	"ringlog/group"
+	"ringlog/internal/base/porttest"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/porttest"
 )
 
 // startThree runs a cluster in this process.

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/admin/schemas"
 	"ringlog/engine"
 	"ringlog/extension"
-	"ringlog/internal/admin/schemas"
+	"ringlog/frontend/security"
+	"ringlog/internal/auth/jaas"
+	"ringlog/internal/auth/kerberos"
 	"ringlog/internal/base/kafkaconf"
-	"ringlog/internal/security"
-	"ringlog/internal/security/jaas"
-	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 )
 
@@ -274,14 +274,14 @@ type resolved struct {
 	pinned     bool
 	pinnedCPUs []int // empty for auto
 
-	listeners          []*endpoint    // for clients
-	*endpoint                         // the first of them
-	native             *endpoint      // nil if the native protocol is off
-	added              []added        // the HTTP frontend and Config.Frontends
-	controllerListener address        // zero unless KafkaAddr has one
-	unopened           []string       // the client listeners of a dedicated controller
-	unopenedSecurity   clientSecurity // what those listeners ask of clients
-	peering            *peering       // nil on a standalone broker
+	listeners          []*listenerConfig // for clients
+	*listenerConfig                      // the first of them
+	native             *listenerConfig   // nil if the native protocol is off
+	added              []added           // the HTTP frontend and Config.Frontends
+	controllerListener address           // zero unless KafkaAddr has one
+	unopened           []string          // the client listeners of a dedicated controller
+	unopenedSecurity   clientSecurity    // what those listeners ask of clients
+	peering            *peering          // nil on a standalone broker
 }
 
 // resolve checks c and works out what follows from it. The error joins all faults.
@@ -305,7 +305,7 @@ func (c *Config) resolve() (*resolved, error) {
 		switch at, err := parseAddress(c.AdminAddr); {
 		case err != nil:
 			fault(fmt.Errorf("admin-addr: %w", err))
-		case slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return at.clashes(e.listen) }):
+		case slices.ContainsFunc(r.listeners, func(e *listenerConfig) bool { return at.clashes(e.listen) }):
 			fault(fmt.Errorf("admin-addr: %q is already a Kafka listener (kafka-addr %q): each needs a port of its own", c.AdminAddr, c.KafkaAddr))
 		}
 	}

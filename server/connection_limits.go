@@ -68,7 +68,7 @@ func (c *Config) setListenerLimit(name, value string) bool {
 }
 
 // listenLimited is listen with the connection limits of a listener, of single addresses and of the process's descriptors.
-func (s *Server) listenLimited(ctx context.Context, e *endpoint, options stream.Options, listen listenFunc) (listener, error) {
+func (s *Server) listenLimited(ctx context.Context, e *listenerConfig, options stream.Options, listen listenFunc) (listener, error) {
 	limit, limited := s.config.listenerLimits[listenerLimitName(e.name)]
 	options.AddressLimit = func(address netip.Addr) (int, bool) {
 		if limited && limit == 0 { // ConnectionsMax cannot be 0

@@ -5,11 +5,11 @@ import (
 	"net"
 	"net/url"
 
+	"ringlog/admin/console"
+	"ringlog/admin/endpoint"
+	"ringlog/admin/schemas"
 	"ringlog/broker"
-	"ringlog/frontend/admin"
-	"ringlog/internal/admin/console"
-	"ringlog/internal/admin/schemas"
-	"ringlog/internal/mirror"
+	"ringlog/broker/mirror"
 )
 
 const schemaRegistrySetting = "schema-registry"
@@ -32,7 +32,7 @@ func (s *Server) registerConsoleQueries() {
 }
 
 // consoleRoutes returns the routes of the web console. The broker does not exist yet.
-func (s *Server) consoleRoutes() []admin.Route { return s.console.Routes(s.web) }
+func (s *Server) consoleRoutes() []endpoint.Route { return s.console.Routes(s.web) }
 
 // consoleAddress is where a browser finds the console, or "off".
 func (s *Server) consoleAddress() string {

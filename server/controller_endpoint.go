@@ -9,10 +9,10 @@ import (
 
 	"ringlog/broker"
 	"ringlog/buffer"
+	"ringlog/cluster/peer"
 	"ringlog/frontend/kafka"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/ratelog"
-	"ringlog/internal/cluster/peer"
-	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/net/stream"
 )
@@ -156,7 +156,7 @@ func (s *Server) openControllerEndpoint(ctx context.Context) error {
 		b = s.openMetadataBroker()
 		s.applyAddressLimits(ctx, c.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
 	}
-	e := &endpoint{name: c.toolListener()}
+	e := &listenerConfig{name: c.toolListener()}
 	protocol := kafka.New(kafka.Options{Broker: b, ControllerEndpoint: true, FrameBytesMax: toolRequestBytesMax, Logger: c.Logger,
 		KeyStores: &c.authority.KeyStores, ForwardKeyStores: s.forwardKeyStores})
 	options := stream.Options{

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 )
 
 func TestPeerPortIsNotWeakerThanConfigured(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/testkit/porttest"
+	"ringlog/admin/clusterstatus"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 )
 

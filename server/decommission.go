@@ -6,7 +6,7 @@ package server
 import (
 	"os"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // brokerIsEvacuated implements cluster.Services.Evacuated. It waits for no disk.
@@ -20,7 +20,7 @@ func (s *Server) brokerIsEvacuated() bool {
 }
 
 // mayHoldOnlyCopy is true for any salvage that is not known to be replayed.
-func mayHoldOnlyCopy(c features.SalvageCounts) bool {
+func mayHoldOnlyCopy(c adminwire.SalvageCounts) bool {
 	return c.Unresolved.Entries+c.Accepted.Entries+c.Unconfirmed.Entries+c.Interrupted.Entries+c.UnreadDisks > 0
 }
 

@@ -4,17 +4,17 @@ import (
 	"os"
 	"testing"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 func TestSalvageThatIsNotReplayedMayBeTheOnlyCopy(t *testing.T) {
-	one := features.SalvageCount{Entries: 1}
-	for _, counts := range []features.SalvageCounts{{Unresolved: one}, {Accepted: one}, {Interrupted: one}, {Unconfirmed: one}, {UnreadDisks: 1}} {
+	one := adminwire.SalvageCount{Entries: 1}
+	for _, counts := range []adminwire.SalvageCounts{{Unresolved: one}, {Accepted: one}, {Interrupted: one}, {Unconfirmed: one}, {UnreadDisks: 1}} {
 		if !mayHoldOnlyCopy(counts) {
 			t.Errorf("a node with %+v counts as evacuated", counts)
 		}
 	}
-	if mayHoldOnlyCopy(features.SalvageCounts{Evicted: one}) {
+	if mayHoldOnlyCopy(adminwire.SalvageCounts{Evicted: one}) {
 		t.Error("an evicted entry counts as a copy")
 	}
 }

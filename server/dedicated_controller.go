@@ -9,9 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"ringlog/frontend/admin"
+	"ringlog/admin/endpoint"
+	"ringlog/cluster"
 	"ringlog/internal/base/logqueue"
-	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
 
@@ -24,7 +24,7 @@ func (s *Server) openControllerAdmin(ctx context.Context) error {
 	s.config.authority.Image = func() *meta.Image { return s.controller.Image() }
 	s.registry.MustRegister(controllerCollector{s})
 	registerProcess(s.registry)
-	return s.listenAdmin(ctx, nil, func() []admin.Route { return nil })
+	return s.listenAdmin(ctx, nil, func() []endpoint.Route { return nil })
 }
 
 func (s *Server) registerController(ctx context.Context) error {
@@ -64,9 +64,9 @@ func (s *Server) awaitMetadata(ctx context.Context, index uint64) error {
 }
 
 // controllerHealth is health after startup.
-func (s *Server) controllerHealth() admin.Health {
+func (s *Server) controllerHealth() endpoint.Health {
 	quorum := s.metadataStatus()
-	health := admin.Health{Alive: true, Ready: true, Details: map[string]any{
+	health := endpoint.Health{Alive: true, Ready: true, Details: map[string]any{
 		"node": s.config.nodeID, "cluster": s.identity.clusterID, "role": meta.RoleController.String(), "leader": quorum.LeaderID,
 		"metadata_index": quorum.Applied, "voter": slices.Contains(quorum.Voters, s.config.nodeID),
 	}}

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ringlog/internal/replication"
 	"ringlog/net/stream"
+	"ringlog/replication"
 )
 
 const (

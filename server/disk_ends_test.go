@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ringlog/engine"
-	"ringlog/replica"
+	"ringlog/engine/replica"
 	"ringlog/server/internal/nodedir"
 )
 

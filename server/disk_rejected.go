@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"ringlog/engine"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -51,7 +51,7 @@ func mountAdvice(diverged bool) string {
 }
 
 func (e olderCopyError) Error() string {
-	return fmt.Sprintf("%v; %s, to lose the newer records that no other replica has, run %s and %v", e.cause, mountAdvice(e.diverged), features.Run("disk", "accept", e.path), errNeedsRestart)
+	return fmt.Sprintf("%v; %s, to lose the newer records that no other replica has, run %s and %v", e.cause, mountAdvice(e.diverged), adminwire.Run("disk", "accept", e.path), errNeedsRestart)
 }
 
 func needsAccept(cause error, path string) error { return olderCopyError{cause: cause, path: path} }

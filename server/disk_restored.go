@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"ringlog/engine"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/datadir"
-	"ringlog/internal/base/features"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -101,7 +101,7 @@ func (set *diskSet) olderMetadataError() error {
 		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", cause)
 	}
 	if path := set.possibleOriginal; path != "" && set.unprovenMetadata {
-		remedy = fmt.Errorf("%w. If the whole node was restored, mount %s too or, if it is lost, run %s", remedy, path, features.Run("disk", "replace", path))
+		remedy = fmt.Errorf("%w. If the whole node was restored, mount %s too or, if it is lost, run %s", remedy, path, adminwire.Run("disk", "replace", path))
 	}
 	if set.olderRelease {
 		remedy = fmt.Errorf("%w. If nothing was restored, the previous release could not write to that directory, and accepting loses nothing", remedy)

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"ringlog/broker"
+	"ringlog/cluster"
+	"ringlog/cluster/expiry"
 	"ringlog/engine"
-	"ringlog/internal/cluster"
-	"ringlog/internal/cluster/expiry"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )

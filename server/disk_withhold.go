@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"ringlog/admin/health"
 	"ringlog/engine"
-	"ringlog/internal/admin/health"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )

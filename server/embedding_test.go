@@ -18,11 +18,11 @@ func TestEmbeddingLinksNoTestOrBenchmarkCode(t *testing.T) {
 		t.Fatalf("go list: %v\n%s", err, output)
 	}
 	banned := []string{"testing", "net/http/pprof", "net/http/httptest", "expvar", "golang.org/x/net/trace",
-		"ringlog/perf", "ringlog/internal/bench/lab", "ringlog/internal/bench/pacer", "ringlog/internal/drill", "ringlog/internal/testkit"}
+		"ringlog/perf", "ringlog/perf/lab", "ringlog/perf/pacer", "ringlog/admin/drill", "ringlog/test/kit"}
 	for line := range strings.Lines(string(output)) {
 		from, to, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if from == "github.com/prometheus/client_golang/prometheus" && to == "expvar" {
-			continue // its types are part of the API of frontend/admin
+			continue // its types are part of the API of admin/endpoint
 		}
 		if slices.ContainsFunc(banned, func(tree string) bool { return strings.HasPrefix(to+"/", tree+"/") }) {
 			t.Errorf("%s imports %s", from, to)

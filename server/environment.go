@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/frontend/security"
 	"ringlog/internal/base/readysocket"
 	"ringlog/internal/base/wallclock"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/admin/clusterview"
+	"ringlog/cluster/expiry"
 	"ringlog/engine"
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/expiry"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -25,7 +25,7 @@ const (
 // expiryState drives an expiry.Keeper. A dedicated controller has none, and only tells its clock.
 type expiryState struct {
 	time   atomic.Pointer[expiry.Time]
-	status atomic.Pointer[features.Expiry]
+	status atomic.Pointer[adminwire.Expiry]
 	record atomic.Pointer[expiry.Record]
 	// changed asks for the record to be stored now. It has capacity 1.
 	changed chan struct{}
@@ -53,7 +53,7 @@ func (s *Server) loadExpiry() {
 	}
 	e.keeper, e.changed = expiry.New(s.config.nodeID, last, wallMillis, at), make(chan struct{}, 1)
 	e.time.Store(new(e.keeper.Time()))
-	e.status.Store(&features.Expiry{})
+	e.status.Store(&adminwire.Expiry{})
 	e.record.Store(new(e.keeper.Record()))
 }
 
@@ -147,7 +147,7 @@ func (s *Server) spaceShort() bool {
 
 // nearlyFull reports whether a disk is within 2% of its size, or its reserve once more, of rejecting appends.
 func nearlyFull(d clusterview.Disk) bool {
-	return d.State == features.DiskFull || d.State == features.DiskOnline && d.Bytes > 0 && d.FreeBytes-d.KeptFreeBytes < max(d.Bytes/50, d.KeptFreeBytes)
+	return d.State == adminwire.DiskFull || d.State == adminwire.DiskOnline && d.Bytes > 0 && d.FreeBytes-d.KeptFreeBytes < max(d.Bytes/50, d.KeptFreeBytes)
 }
 
 // publishExpiry applies the keeper's decision: first the settings, then the time that allows deletion by them.
@@ -184,12 +184,12 @@ func (s *Server) publishExpiry(spaceShort bool) {
 	}
 }
 
-func (s *Server) logExpiry(before, now *features.Expiry, spaceShort bool) {
+func (s *Server) logExpiry(before, now *adminwire.Expiry, spaceShort bool) {
 	log := s.config.Logger
 	switch {
 	case now.Alarming() && (!before.Alarming() || now.Paused != before.Paused):
 		log.Warn("expiry is paused: nothing is deleted by age; see ringlog cluster expiry", "cause", now.Paused, "detail", now.Detail)
-	case now.Paused == "" && before.Paused == features.PauseClockGap && spaceShort:
+	case now.Paused == "" && before.Paused == adminwire.PauseClockGap && spaceShort:
 		log.Warn("expiry resumed before the end of the wait because disk space is short")
 	case now.Paused == "" && before.Alarming():
 		log.Info("expiry resumed", "confirmed", now.Confirmed)
@@ -217,7 +217,7 @@ func (s *Server) noteHeldSettings(known map[int32]meta.RetentionSettings) []int3
 }
 
 // expiryStatus returns the outcome of the last round, with the current time.
-func (s *Server) expiryStatus() *features.Expiry {
+func (s *Server) expiryStatus() *adminwire.Expiry {
 	status := *s.expiry.status.Load()
 	status.NowMillis, _ = s.expiryTime()
 	return &status

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"ringlog/internal/cluster/expiry"
+	"ringlog/cluster/expiry"
 	"ringlog/server/internal/nodedir"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterview"
+	"ringlog/internal/adminwire"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -52,19 +52,19 @@ func TestExpiryRecordFormatAndFallback(t *testing.T) {
 
 func TestOnlyANearlyFullDiskEndsTheWaitAfterAGap(t *testing.T) {
 	for name, c := range map[string]struct {
-		state                features.DiskState
+		state                adminwire.DiskState
 		bytes, free, reserve int64
 		want                 bool
 	}{
-		"2% above the reserve":    {features.DiskOnline, 1000, 25, 5, false},
-		"less":                    {features.DiskOnline, 1000, 24, 5, true},
-		"twice a large reserve":   {features.DiskOnline, 1000, 200, 100, false},
-		"less than twice":         {features.DiskOnline, 1000, 199, 100, true},
-		"full":                    {features.DiskFull, 1000, 500, 5, true},
-		"offline":                 {features.DiskOffline, 1000, 0, 5, false},
-		"the size is not sampled": {features.DiskOnline, 0, 0, 5, false},
+		"2% above the reserve":    {adminwire.DiskOnline, 1000, 25, 5, false},
+		"less":                    {adminwire.DiskOnline, 1000, 24, 5, true},
+		"twice a large reserve":   {adminwire.DiskOnline, 1000, 200, 100, false},
+		"less than twice":         {adminwire.DiskOnline, 1000, 199, 100, true},
+		"full":                    {adminwire.DiskFull, 1000, 500, 5, true},
+		"offline":                 {adminwire.DiskOffline, 1000, 0, 5, false},
+		"the size is not sampled": {adminwire.DiskOnline, 0, 0, 5, false},
 	} {
-		if got := nearlyFull(clusterview.Disk{Disk: features.Disk{State: c.state}, Bytes: c.bytes, FreeBytes: c.free, KeptFreeBytes: c.reserve}); got != c.want {
+		if got := nearlyFull(clusterview.Disk{Disk: adminwire.Disk{State: c.state}, Bytes: c.bytes, FreeBytes: c.free, KeptFreeBytes: c.reserve}); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 	"ringlog/server/internal/nodedir"
 )
 

@@ -11,30 +11,30 @@ import (
 	"time"
 
 	"ringlog/extension"
+	"ringlog/extension/gateway"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/ratelog"
-	"ringlog/internal/gateway"
 	"ringlog/net/stream"
 )
 
 // added is a frontend that reaches the log through the gateway: the HTTP frontend or one of Config.Frontends.
 type added struct {
 	extension.Frontend
-	endpoint *endpoint
-	setting  string // that errors name
+	listenerConfig *listenerConfig
+	setting        string // that errors name
 }
 
 var frontendName = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
 
 // clientEndpoints returns the Kafka listeners, followed by those of the other frontends.
-func (r *resolved) clientEndpoints() []*endpoint {
+func (r *resolved) clientEndpoints() []*listenerConfig {
 	all := slices.Clone(r.listeners)
 	if r.native != nil {
 		all = append(all, r.native)
 	}
 	for _, a := range r.added {
-		all = append(all, a.endpoint)
+		all = append(all, a.listenerConfig)
 	}
 	return all
 }
@@ -49,7 +49,7 @@ func (r *resolved) resolveAdded() error {
 }
 
 func (r *resolved) addFrontend(f extension.Frontend, setting string) (err error) {
-	e, others := &endpoint{name: strings.ToUpper(f.Name)}, r.clientEndpoints()
+	e, others := &listenerConfig{name: strings.ToUpper(f.Name)}, r.clientEndpoints()
 	e.listen, err = parseAddress(f.Addr)
 	admin, _ := parseAddress(r.AdminAddr)
 	switch {
@@ -59,9 +59,9 @@ func (r *resolved) addFrontend(f extension.Frontend, setting string) (err error)
 	case (f.Protocol == nil) == (f.HTTP == nil):
 		err = errors.New("exactly one of Protocol and HTTP must be set")
 	case slices.Contains(securityProtocols, e.name), e.name == adminListener, e.name == peerListener, r.isControllerListener(e.name),
-		slices.ContainsFunc(others, func(other *endpoint) bool { return other.name == e.name }):
+		slices.ContainsFunc(others, func(other *listenerConfig) bool { return other.name == e.name }):
 		err = fmt.Errorf("the listener name %s is reserved or already in use", e.name)
-	case admin.clashes(e.listen), slices.ContainsFunc(others, func(other *endpoint) bool { return other.listen.clashes(e.listen) }):
+	case admin.clashes(e.listen), slices.ContainsFunc(others, func(other *listenerConfig) bool { return other.listen.clashes(e.listen) }):
 		err = fmt.Errorf("%q is already the address of another listener: each needs a port of its own", f.Addr)
 	default:
 		r.added = append(r.added, added{f, e, setting})
@@ -72,7 +72,7 @@ func (r *resolved) addFrontend(f extension.Frontend, setting string) (err error)
 // probeAddedPorts is probePort for the added frontends.
 func (s *Server) probeAddedPorts(ctx context.Context) error {
 	for _, a := range s.config.added {
-		socket, err := new(net.ListenConfig).Listen(ctx, "tcp", a.endpoint.listen.String())
+		socket, err := new(net.ListenConfig).Listen(ctx, "tcp", a.listenerConfig.listen.String())
 		if err == nil {
 			err = socket.Close()
 		}
@@ -93,7 +93,7 @@ func (s *Server) Log() extension.Log {
 
 // FrontendAddr returns the address of the listener with that name, such as "HTTP", or nil if there is none.
 func (s *Server) FrontendAddr(name string) net.Addr {
-	at := slices.IndexFunc(s.config.clientEndpoints(), func(e *endpoint) bool { return strings.EqualFold(e.name, name) })
+	at := slices.IndexFunc(s.config.clientEndpoints(), func(e *listenerConfig) bool { return strings.EqualFold(e.name, name) })
 	if at < 0 {
 		return nil
 	}
@@ -121,8 +121,8 @@ type listenFunc func(ctx context.Context, addr string, options stream.Options) (
 
 // frontendOf returns what a client listener serves. The Kafka and native frontends do their own authorization and
 // panic recovery, which spares them the gateway's copies and lets them run on event loops.
-func (s *Server) frontendOf(e *endpoint, options stream.Options) (f extension.Frontend, viaGateway bool) {
-	if at := slices.IndexFunc(s.config.added, func(a added) bool { return a.endpoint == e }); at >= 0 {
+func (s *Server) frontendOf(e *listenerConfig, options stream.Options) (f extension.Frontend, viaGateway bool) {
+	if at := slices.IndexFunc(s.config.added, func(a added) bool { return a.listenerConfig == e }); at >= 0 {
 		return s.config.added[at].Frontend, true
 	}
 	f = extension.Frontend{Name: e.name, Addr: e.listen.String()}

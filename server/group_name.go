@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 // groupNameBytesMax is how much of a group's id is shown: as much as a topic's name may have.

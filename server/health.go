@@ -6,33 +6,33 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/admin/endpoint"
 	"ringlog/engine"
-	"ringlog/frontend/admin"
 )
 
 // health says how the broker is: what is wrong first, as people have to act on it. Alive is false only where a new
 // process would help: a broker with a log that failed, or one that still recovers, must not be restarted in a loop.
-func (s *Server) health(context.Context) admin.Health {
+func (s *Server) health(context.Context) endpoint.Health {
 	switch state(s.state.Load()) {
 	case stateStarting:
 		if held := s.metadata.hold.current.Load(); held != nil {
-			return admin.Health{Alive: true, Sentence: held.describe()}
+			return endpoint.Health{Alive: true, Sentence: held.describe()}
 		}
 		if s.config.isController() {
-			return admin.Health{Alive: true, Sentence: "starting: joining the cluster"}
+			return endpoint.Health{Alive: true, Sentence: "starting: joining the cluster"}
 		}
 		if s.config.peering != nil {
-			return admin.Health{Alive: true, Sentence: "starting: joining the cluster and opening logs"}
+			return endpoint.Health{Alive: true, Sentence: "starting: joining the cluster and opening logs"}
 		}
-		return admin.Health{Alive: true, Sentence: "starting: logs are being opened"}
+		return endpoint.Health{Alive: true, Sentence: "starting: logs are being opened"}
 	case stateStopping, stateStopped:
-		return admin.Health{Alive: true, Sentence: "stopping"}
+		return endpoint.Health{Alive: true, Sentence: "stopping"}
 	}
 	if s.config.isController() {
 		return s.controllerHealth()
 	}
 	quorum, logs, rejectedTLS := s.metadataStatus(), s.engine.Metrics(), s.config.authority.RejectedTLS()
-	health := admin.Health{Alive: true, Ready: true, Healthy: true, Sentence: "serving", Details: map[string]any{
+	health := endpoint.Health{Alive: true, Ready: true, Healthy: true, Sentence: "serving", Details: map[string]any{
 		"node": s.config.nodeID, "cluster": s.identity.clusterID, "leader": quorum.LeaderID, "metadata_index": quorum.Applied,
 		"topics": s.controller.Image().TopicCount(), "logs": logs.Logs, "poisoned_logs": logs.PoisonedLogs, "offline_logs": s.broker.OfflineLogs(),
 		"damaged_ranges": logs.DamagedRanges, "oldest_disk_operation_seconds": logs.OldestOperation.Seconds(),

@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"ringlog/extension"
+	"ringlog/extension/httpapi"
 	"ringlog/internal/base/units"
-	"ringlog/server/internal/httpapi"
 )
 
 // HTTPConfig configures the HTTP frontend, which docs/http-frontend.md describes.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
@@ -183,11 +183,11 @@ func identityWithoutMetadata(dir string, nodeID *int32, cause error) (id identit
 
 func memberRemedy(dir, nodeID string, flags ...string) string {
 	return "copy another node's metadata.db to a FILE outside " + dir + ", and run " + identifyCommand(dir, flags, "--node-id", nodeID, "--peer-metadata", "FILE") +
-		" and " + features.JoinStep(dir).String() + ", which keep the logs"
+		" and " + adminwire.JoinStep(dir).String() + ", which keep the logs"
 }
 
 func identifyCommand(dir string, flags []string, more ...string) string {
-	return features.Run(slices.Concat([]string{"disk", "identify", dir}, flags, more)...).String()
+	return adminwire.Run(slices.Concat([]string{"disk", "identify", dir}, flags, more)...).String()
 }
 
 func logsIn(dir string) map[meta.LogID]bool {
@@ -242,5 +242,5 @@ func identityRemedy(dir string, nodeID int32, hasVariables bool) string {
 		return "the metadata is lost too: " + memberRemedy(dir, fmt.Sprint(nodeID), flags...) + choice
 	}
 	return "the metadata is lost too: restore a backup, or, for a standalone broker, run " + identifyCommand(dir, flags, "--node-id", fmt.Sprint(nodeID)) +
-		" and " + features.ResetStep(dir, "").String() + ", which keep the logs" + choice
+		" and " + adminwire.ResetStep(dir, "").String() + ", which keep the logs" + choice
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

@@ -76,12 +76,12 @@ var unmetSettings = []unmetSetting{
 		consequence: "records are not rejected by this limit", remedy: "set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead"},
 	{names: "host.name port", condition: "unless a listener has that host or port",
 		applies: func(r *resolved, value string) bool {
-			return !slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return e.listen.has(value) })
+			return !slices.ContainsFunc(r.listeners, func(e *listenerConfig) bool { return e.listen.has(value) })
 		},
 		consequence: "the broker does not listen there", remedy: "set listeners instead"},
 	{names: "advertised.host.name advertised.port", condition: "unless a listener advertises that host or port",
 		applies: func(r *resolved, value string) bool {
-			return !slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return e.advertise(e.listen).has(value) })
+			return !slices.ContainsFunc(r.listeners, func(e *listenerConfig) bool { return e.advertise(e.listen).has(value) })
 		},
 		consequence: "clients are told another address", remedy: "set advertised.listeners instead"},
 	{names: "confluent.log.placement.constraints confluent.tier.enable=false confluent.tier.feature=false confluent.balancer.enable=false confluent.authorizer.access.rule.providers",

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 )
 
 func TestWeakeningSettingsPage(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"ringlog/internal/base/features"
+	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/ratelog"
-	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -67,7 +67,7 @@ func (g *metadataGuard) awaitProtection(ctx context.Context) error {
 		logger.Warn("waiting because the cluster does not know this node's logs, whose users and ACLs may be lost", "reason", err)
 		if command == nil {
 			g.cluster.SetAwaitedApproval(security.Approval(access))
-			g.noteWait(&features.StartupWait{NodeID: g.config.nodeID, Reason: err.Error(), Approval: security.Approval(access)})
+			g.noteWait(&adminwire.StartupWait{NodeID: g.config.nodeID, Reason: err.Error(), Approval: security.Approval(access)})
 		} else {
 			g.cluster.SetAwaitedApproval("")
 			g.noteWait(nil) // only the proposal has failed

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/meta"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 )
 
 const javaMutualProperty = "javax.security.sasl.server.authentication=true"
@@ -15,17 +15,17 @@ var errMutualUnset = fmt.Errorf("GSSAPI without TLS lets an eavesdropper reuse l
 
 // exposedKerberosPorts returns the ports without TLS that accept Kerberos logins without mutual authentication.
 // The admin port and added frontends have no SASL exchange, whatever mechanisms they inherit.
-func (r *resolved) exposedKerberosPorts() []*endpoint {
+func (r *resolved) exposedKerberosPorts() []*listenerConfig {
 	ports := append(slices.Clone(r.listeners), r.native)
 	if r.toolGuard != nil {
-		ports = append(ports, &endpoint{name: r.toolListener(), listen: r.peering.listen, advertised: r.peering.advertised, guard: r.toolGuard})
+		ports = append(ports, &listenerConfig{name: r.toolListener(), listen: r.peering.listen, advertised: r.peering.advertised, guard: r.toolGuard})
 	}
-	return slices.DeleteFunc(ports, func(e *endpoint) bool { return e == nil || !e.guard.ExposesKerberosLogins() })
+	return slices.DeleteFunc(ports, func(e *listenerConfig) bool { return e == nil || !e.guard.ExposesKerberosLogins() })
 }
 
 // remoteKerberosPorts returns the exposed ports whose logins may cross a network.
-func (r *resolved) remoteKerberosPorts() []*endpoint {
-	return slices.DeleteFunc(r.exposedKerberosPorts(), func(e *endpoint) bool {
+func (r *resolved) remoteKerberosPorts() []*listenerConfig {
+	return slices.DeleteFunc(r.exposedKerberosPorts(), func(e *listenerConfig) bool {
 		return e.listen.loopback() && e.advertise(e.listen).namesLoopback()
 	})
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/security"
-	"ringlog/internal/security/jaas"
-	"ringlog/internal/testkit/kerberostest"
+	"ringlog/frontend/security"
+	"ringlog/internal/auth/jaas"
+	"ringlog/test/kit/kerberostest"
 )
 
 // loadKerberosConfig takes settings and KAFKA_ variables, separated by spaces.

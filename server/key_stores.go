@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/server/internal/nodedir"
 )
 

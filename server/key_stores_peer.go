@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 
+	"ringlog/cluster/rpc"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 

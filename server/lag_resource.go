@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/frontend/admin"
+	"ringlog/admin/clusterview"
+	"ringlog/admin/endpoint"
+	"ringlog/admin/lagverdict"
 	"ringlog/group"
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/admin/lagverdict"
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 // lagShape is what /v1/lag answers.
@@ -30,7 +30,7 @@ type judgedGroup struct {
 // never divided.
 const lagPartitionsMax = 5000
 
-func (s *Server) lagResource(ctx context.Context, question admin.Question) (any, error) {
+func (s *Server) lagResource(ctx context.Context, question endpoint.Question) (any, error) {
 	only := question.Value("group")
 	withPartitions := only != "" || question.Value("partitions") == "true"
 	var snapshot lag.Snapshot
@@ -73,7 +73,7 @@ func (s *Server) lagResource(ctx context.Context, question admin.Question) (any,
 		if at := slices.IndexFunc(missing, func(m clusterview.Missing) bool { return m.Reason != clusterview.Fenced }); at >= 0 {
 			return nil, fmt.Errorf("no broker reported a group %q, but %w", only, missing[at])
 		}
-		return nil, fmt.Errorf("the broker does not watch a group %q: %w", only, admin.ErrNotFound)
+		return nil, fmt.Errorf("the broker does not watch a group %q: %w", only, endpoint.ErrNotFound)
 	}
 	return &answer, nil
 }
@@ -83,14 +83,14 @@ type rebalancesShape struct {
 	Rebalances []clusterview.Rebalance `json:"rebalances" about:"recent rebalances, newest first, since the coordinator loaded the group"`
 }
 
-func (s *Server) rebalancesResource(ctx context.Context, question admin.Question) (any, error) {
+func (s *Server) rebalancesResource(ctx context.Context, question endpoint.Question) (any, error) {
 	id := question.Value("group")
 	if id == "" {
-		return nil, fmt.Errorf("%w: group is required: /v1/rebalances?group=ID", admin.ErrBadQuestion)
+		return nil, fmt.Errorf("%w: group is required: /v1/rebalances?group=ID", endpoint.ErrBadQuestion)
 	}
 	rebalances, err := s.view.Rebalances(ctx, id)
 	if errors.Is(err, group.ErrGroupNotFound) {
-		return nil, fmt.Errorf("group %q: %w", id, admin.ErrNotFound)
+		return nil, fmt.Errorf("group %q: %w", id, endpoint.ErrNotFound)
 	}
 	if err != nil {
 		return nil, err

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/testkit/testenv"
-	"ringlog/lag"
+	"ringlog/group/lag"
+	"ringlog/test/kit/testenv"
 )
 
 // logLines are the lines that a broker has logged. A test waits for them.

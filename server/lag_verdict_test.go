@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 // getJSON decodes a resource of the admin port.

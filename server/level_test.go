@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"

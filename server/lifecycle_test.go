@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/frontend/admin"
-	"ringlog/internal/testkit/porttest"
+	"ringlog/admin/endpoint"
+	"ringlog/internal/base/porttest"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -328,7 +328,7 @@ func TestAStartThatFailsLeavesNothingRunning(t *testing.T) {
 			t.Errorf("%s: it starts", name)
 			continue
 		}
-		if name == "admin for all" && !errors.Is(err, admin.ErrNotLoopback) {
+		if name == "admin for all" && !errors.Is(err, endpoint.ErrNotLoopback) {
 			t.Errorf("%s: %v", name, err)
 		}
 		start(t, testConfig(t, dir)) // the directory is free and sound

@@ -33,7 +33,7 @@ func (g listenerGroup) Shutdown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (s *Server) warnIfExposed(e *endpoint, l listener) {
+func (s *Server) warnIfExposed(e *listenerConfig, l listener) {
 	if isExposed(l.Addr()) && e.protocol == "SASL_PLAINTEXT" {
 		s.config.Logger.Warn("the listener sends credentials and records to other machines unencrypted", "address", l.Addr().String())
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/frontend/security"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/security"
 )
 
 const (
@@ -24,8 +24,8 @@ var securityProtocols = []string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 
 var errAdvertise = errors.New("clients cannot connect to a wildcard address: set advertised-addr (advertised.listeners) to an address they can reach")
 
-// endpoint is one entry of the listeners setting.
-type endpoint struct {
+// listenerConfig is one entry of the listeners setting.
+type listenerConfig struct {
 	name       string // upper case
 	protocol   string // one of securityProtocols
 	listen     address
@@ -34,7 +34,7 @@ type endpoint struct {
 }
 
 // advertise returns the address that clients are given when the listener is bound to bound.
-func (e *endpoint) advertise(bound address) address {
+func (e *listenerConfig) advertise(bound address) address {
 	return address{host: cmp.Or(e.advertised.host, e.listen.host), port: cmp.Or(e.advertised.port, bound.port)}
 }
 
@@ -107,7 +107,7 @@ func (c *Config) securityProtocol(listener string) (string, error) {
 
 // resolveListeners fills in the client and controller listeners.
 func (r *resolved) resolveListeners() error {
-	r.endpoint = &endpoint{}
+	r.listenerConfig = &listenerConfig{}
 	listenErr := r.resolveBindAddresses()
 	advertiseErr := r.resolveAdvertised()
 	if listenErr == nil && advertiseErr == nil {
@@ -134,7 +134,7 @@ func (r *resolved) resolveBindAddresses() error {
 		return err
 	}
 	for i, entry := range entries {
-		e := &endpoint{name: cmp.Or(entry.name, plaintext), listen: entry.address}
+		e := &listenerConfig{name: cmp.Or(entry.name, plaintext), listen: entry.address}
 		if e.protocol, err = r.securityProtocol(e.name); err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (r *resolved) resolveBindAddresses() error {
 		}
 	}
 	if len(r.listeners) > 0 {
-		r.endpoint = r.listeners[0]
+		r.listenerConfig = r.listeners[0]
 	} else if !r.isController() {
 		return fmt.Errorf("%q has no listener for clients; a node without one needs process.roles=controller", r.KafkaAddr)
 	}
@@ -169,14 +169,14 @@ func (n namedAddress) withHostname() address {
 func (r *resolved) resolveAdvertised() error {
 	entries, err := parseListeners(r.AdvertisedAddr)
 	for _, entry := range entries {
-		at := slices.IndexFunc(r.listeners, func(e *endpoint) bool { return entry.name == "" || entry.name == e.name })
+		at := slices.IndexFunc(r.listeners, func(e *listenerConfig) bool { return entry.name == "" || entry.name == e.name })
 		switch advertised := entry.withHostname(); {
 		case r.isControllerListener(entry.name):
 		case advertised.everywhere():
 			return fmt.Errorf("%q: %w", advertised, errAdvertise)
 		case at >= 0:
 			r.listeners[at].advertised = advertised
-		case r.endpoint.name != "": // otherwise the listeners themselves are invalid
+		case r.listenerConfig.name != "": // otherwise the listeners themselves are invalid
 			return fmt.Errorf("listener %s is not in kafka-addr (listeners) %q", entry.name, r.KafkaAddr)
 		}
 	}

@@ -1,8 +1,8 @@
 package server
 
 import (
+	"ringlog/admin/doctor/gather"
 	"ringlog/buffer"
-	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/net/stream"

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/cluster/metadiff"
+	"ringlog/cluster/metadiff"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"

@@ -19,8 +19,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/cluster"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/cluster"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"

@@ -13,10 +13,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/admin/health"
+	"ringlog/cluster/metadiff"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/metadiff"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -39,11 +39,11 @@ type hold struct {
 
 type heldMetadata struct {
 	image  *meta.Image // the node's own, which decides who may ask
-	report features.MetadataConflict
+	report adminwire.MetadataConflict
 }
 
 func (m *heldMetadata) facts() health.Broker {
-	return health.Broker{MetadataConflicts: []features.MetadataConflict{m.report}}
+	return health.Broker{MetadataConflicts: []adminwire.MetadataConflict{m.report}}
 }
 
 // describe is the problem and its remedy in one text.
@@ -52,7 +52,7 @@ func (m *heldMetadata) describe() string {
 	return p.Summary + ". " + p.Advice()
 }
 
-// MarshalJSON responds to features.HealthTag.
+// MarshalJSON responds to adminwire.HealthTag.
 func (h *hold) MarshalJSON() ([]byte, error) {
 	if held := h.current.Load(); held != nil {
 		return json.Marshal(held.facts())
@@ -96,8 +96,8 @@ func (g *metadataGuard) announceConflict(ctx context.Context, stored *raftctl.Su
 	return err
 }
 
-func (c *MetadataConflict) report(dir string, own *meta.Image) features.MetadataConflict {
-	return features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Revision: own.Revision().Number, Index: own.Index, Summary: metadiff.Summarize(c.Differences)}
+func (c *MetadataConflict) report(dir string, own *meta.Image) adminwire.MetadataConflict {
+	return adminwire.MetadataConflict{NodeID: c.NodeID, Directory: dir, Revision: own.Revision().Number, Index: own.Index, Summary: metadiff.Summarize(c.Differences)}
 }
 
 // reportDiscarded changes the remedy that the other nodes show. They keep their precautions until this node rejoins.

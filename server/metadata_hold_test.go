@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend/kafka"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestHeldNodeKeepsItsConnectionLimits(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
+	"ringlog/test/kit/testenv"
 )
 
 // movingNode is a standalone broker with the topic t, which has a record in each of two partitions.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/metadiff"
+	"ringlog/cluster/metadiff"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -34,7 +34,7 @@ const (
 // replaced is what status says about nodedir.Replaced.
 type replaced struct {
 	sync.Mutex // also orders the file's writes
-	report     atomic.Pointer[features.MetadataConflict]
+	report     atomic.Pointer[adminwire.MetadataConflict]
 }
 
 func possibleLosses(own, snapshot *meta.Image) []MetadataDifference {
@@ -131,7 +131,7 @@ func (g *metadataGuard) loadReplaced() error {
 // publishReplaced REQUIRES: g.replaced is locked.
 func (g *metadataGuard) publishReplaced(c MetadataConflict) {
 	dir, _ := filepath.Abs(g.config.DataDir) // only for the remedy
-	g.replaced.report.Store(&features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Summary: metadiff.Summarize(c.Differences), Replaced: true, Minor: c.Minor})
+	g.replaced.report.Store(&adminwire.MetadataConflict{NodeID: c.NodeID, Directory: dir, Summary: metadiff.Summarize(c.Differences), Replaced: true, Minor: c.Minor})
 }
 
 // watchReplaced repeats the report to the other nodes, because status cannot ask a dedicated controller, and retracts it
@@ -141,7 +141,7 @@ func (g *metadataGuard) watchReplaced() {
 	for round := 0; ; round++ {
 		if report := g.replaced.report.Load(); report != nil {
 			if g.replacedIsAcknowledged() {
-				report, round = &features.MetadataConflict{Replaced: true}, 0
+				report, round = &adminwire.MetadataConflict{Replaced: true}, 0
 			}
 			image := g.controller.Image()
 			if self, registered := image.Node(g.config.nodeID); registered && (self.Epoch != reported || round%int(holdInterval/replacedInterval) == 0) {
@@ -168,7 +168,7 @@ func (g *metadataGuard) replacedIsAcknowledged() bool {
 }
 
 // metadataReports returns what the other nodes have reported, and this node's own replacement.
-func (g *metadataGuard) metadataReports() []features.MetadataConflict {
+func (g *metadataGuard) metadataReports() []adminwire.MetadataConflict {
 	reports := append(g.cluster.Conflicts(), g.cluster.Replacements()...)
 	if own := g.replaced.report.Load(); own != nil {
 		reports = append(reports, *own)

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
@@ -104,7 +104,7 @@ func planReset(ctx context.Context, dir string, id identity, peers string) (r Re
 	case errors.Is(cause, raftctl.ErrMissing) && !id.formatted && id.resetFrom == 0:
 		return r, fmt.Errorf("%w: no broker has stored metadata in %s", ErrNoData, dir)
 	}
-	r = ResetReport{ClusterID: id.clusterID, NodeID: id.nodeID, Cause: cause.Error(), Loss: features.ResetLoss}
+	r = ResetReport{ClusterID: id.clusterID, NodeID: id.nodeID, Cause: cause.Error(), Loss: adminwire.ResetLoss}
 	if r.SilentPeers, err = checkPeersLackMetadata(ctx, dir, id, peers); err != nil {
 		return ResetReport{}, err
 	}
@@ -266,7 +266,7 @@ func (s *Server) explainOtherCluster(err error) error {
 	if !unreadable(cause) {
 		return err
 	}
-	reset := features.ResetStep(dir, s.config.peerList()).String()
+	reset := adminwire.ResetStep(dir, s.config.peerList()).String()
 	if s.config.peerTLS != nil || s.config.peerAccess.Key != nil { // the command cannot identify them
 		reset += " while those peers are stopped"
 	}
@@ -293,7 +293,7 @@ func (s *Server) explainUnreadable(err error) error {
 	if !unreadable(err) {
 		return err
 	}
-	join, reset := features.JoinStep(dir).String(), features.ResetStep(dir, s.config.peerList()).String()
+	join, reset := adminwire.JoinStep(dir).String(), adminwire.ResetStep(dir, s.config.peerList()).String()
 	switch {
 	case s.config.peering != nil:
 		return &UnreadableMetadataError{err, "if another node has the metadata, run " + join + " and start this node again\nif no broker or controller has it, run " + reset + " on each" + resetEffect}

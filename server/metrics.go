@@ -9,22 +9,22 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"ringlog/broker"
+	"ringlog/broker/mirror"
+	"ringlog/broker/tier"
 	"ringlog/buffer"
-	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/kafka/fetchsession"
+	"ringlog/frontend/security"
 	"ringlog/group"
-	"ringlog/internal/base/features"
+	"ringlog/group/coord"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/producerbudget"
-	"ringlog/internal/mirror"
-	"ringlog/internal/salvage"
-	"ringlog/internal/security"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/net/stream"
 	"ringlog/raftctl"
+	"ringlog/replication/salvage"
 )
 
 // registerProcess adds what every Go process can tell.
@@ -38,7 +38,7 @@ func registerProcess(registry *prometheus.Registry) {
 
 // sample is one look at all parts.
 type sample struct {
-	expiry *features.Expiry
+	expiry *adminwire.Expiry
 	moves  engine.MoveCounters
 	engine engine.Metrics
 	stream *stream.Metrics

@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"ringlog/internal/admin/lagverdict"
-	"ringlog/lag"
+	"ringlog/admin/lagverdict"
+	"ringlog/group/lag"
 )
 
 // lagMetric is one figure of a group in a topic, nothing where it is not known.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 var rewrite = flag.Bool("rewrite", false, "make the pages of docs anew")

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"ringlog/broker"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 )
 
 // transactionSample describes the transactions that this broker coordinates or stores.

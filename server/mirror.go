@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"ringlog/internal/mirror"
+	"ringlog/broker/mirror"
 	"ringlog/meta"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/VictoriaMetrics/metricsql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/base/porttest"
 )
 
 const (

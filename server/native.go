@@ -23,15 +23,15 @@ func (r *resolved) resolveNative() (err error) {
 	if !r.nativeEnabled() {
 		return nil
 	}
-	e := &endpoint{name: "NATIVE", protocol: plaintext}
+	e := &listenerConfig{name: "NATIVE", protocol: plaintext}
 	if e.listen, err = parseAddress(r.NativeAddr); err != nil {
 		return inSetting(nativeAddrSetting, err)
 	}
-	if slices.ContainsFunc(r.listeners, func(other *endpoint) bool { return other.listen.clashes(e.listen) }) {
+	if slices.ContainsFunc(r.listeners, func(other *listenerConfig) bool { return other.listen.clashes(e.listen) }) {
 		return fmt.Errorf("%s: %q is already a Kafka listener: each needs a port of its own", nativeAddrSetting, r.NativeAddr)
 	}
 	if e.listen.everywhere() {
-		e.advertised.host = cmp.Or(r.endpoint.advertised.host, r.endpoint.listen.host)
+		e.advertised.host = cmp.Or(r.listenerConfig.advertised.host, r.listenerConfig.listen.host)
 	}
 	if r.NativeAdvertisedAddr != "" {
 		if e.advertised, err = parseAddress(r.NativeAdvertisedAddr); err == nil && e.advertised.everywhere() {

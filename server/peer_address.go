@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -22,7 +22,7 @@ func (r *resolved) deriveBrokerPeerAddress(peers []peerEntry) {
 	p := r.peering
 	p.anyPort, p.listen = true, address{"127.0.0.1", peers[0].port}
 	if slices.ContainsFunc(peers, func(e peerEntry) bool { return !e.namesLoopback() }) && !r.joinedOnLoopback() {
-		model := r.endpoint
+		model := r.listenerConfig
 		for _, e := range r.listeners {
 			if strings.EqualFold(e.name, r.security[security.InterBrokerListener]) {
 				model = e
@@ -30,7 +30,7 @@ func (r *resolved) deriveBrokerPeerAddress(peers []peerEntry) {
 		}
 		p.listen.host, p.advertised.host = model.listen.host, model.advertise(model.listen).host
 	}
-	if slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return e.listen.clashes(p.listen) }) {
+	if slices.ContainsFunc(r.clientEndpoints(), func(e *listenerConfig) bool { return e.listen.clashes(p.listen) }) {
 		p.listen.port = 0
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
+	"ringlog/frontend/security"
 	"ringlog/internal/base/kafkaconf"
-	"ringlog/internal/security"
 )
 
 var (

@@ -8,9 +8,9 @@ import (
 )
 
 func TestChosenPortsAreReservedForTheirListeners(t *testing.T) {
-	kafka, native := &endpoint{listen: address{host: "127.0.0.1"}}, &endpoint{listen: address{host: "127.0.0.1"}}
-	t.Cleanup((&resolved{listeners: []*endpoint{kafka}, native: native}).reservePorts())
-	for _, e := range []*endpoint{kafka, native} {
+	kafka, native := &listenerConfig{listen: address{host: "127.0.0.1"}}, &listenerConfig{listen: address{host: "127.0.0.1"}}
+	t.Cleanup((&resolved{listeners: []*listenerConfig{kafka}, native: native}).reservePorts())
+	for _, e := range []*listenerConfig{kafka, native} {
 		outgoing := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(e.listen.port)}}
 		if _, err := outgoing.Dial("tcp", e.listen.String()); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("using %s for an outgoing connection: %v", e.listen, err)

@@ -8,9 +8,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/admin/health"
 	"ringlog/engine"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -18,7 +18,7 @@ import (
 func (s *Server) healthFacts() *health.Broker {
 	logs, backlog, image := s.engine.Metrics(), s.broker.Backlog(), s.broker.Image()
 	facts := &health.Broker{
-		ID: s.config.nodeID, PartitionCount: image.PartitionCount(), Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
+		ID: s.config.nodeID, PartitionCount: image.PartitionCount(), Backlog: adminwire.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
 		FailedLogs:    max(logs.PoisonedLogs-int64(s.broker.PoisonedOfflineLogs()), 0) + int64(s.broker.OfflineLogs()),
 		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable, CompactionBehind: logs.CleanBehind,
 		DiskWaitSeconds: int(diskWait(&logs).Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
@@ -43,7 +43,7 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	facts.StalledFollowers, facts.SlowReplicas = s.broker.StalledFollowers(), s.broker.SlowReplicas()
 	hanging, complete := s.broker.HangingTransactions()
-	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), features.HangingMax)]
+	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), adminwire.HangingMax)]
 	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
 	facts.ReturnedLogs = s.broker.ReturnedLogs()
@@ -79,7 +79,7 @@ func (s *Server) healthFacts() *health.Broker {
 	return facts
 }
 
-// healthEncoder responds to features.HealthTag.
+// healthEncoder responds to adminwire.HealthTag.
 type healthEncoder struct{ server *Server }
 
 func (e healthEncoder) MarshalJSON() ([]byte, error) { return json.Marshal(e.server.healthFacts()) }

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/admin/lagverdict"
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/health"
+	"ringlog/admin/lagverdict"
 )
 
 // alertsWithoutAKind need rates over time, which only Prometheus has, or concern clients and queues.

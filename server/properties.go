@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
+	"ringlog/frontend/security"
 	"ringlog/internal/base/kafkaconf"
-	"ringlog/internal/security"
 )
 
 // readKafkaProperties applies a file in the syntax of Kafka's server.properties. As in Kafka, the

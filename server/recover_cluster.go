@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/doctor/gather"
-	"ringlog/internal/cluster"
+	"ringlog/admin/doctor/gather"
+	"ringlog/cluster"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"

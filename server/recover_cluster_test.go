@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 )
 
 const (

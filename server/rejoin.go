@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"ringlog/internal/cluster"
-	"ringlog/internal/cluster/metadiff"
+	"ringlog/cluster"
+	"ringlog/cluster/metadiff"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"

@@ -8,15 +8,15 @@ import (
 	"strconv"
 	"time"
 
+	"ringlog/admin/endpoint"
 	"ringlog/broker"
-	"ringlog/frontend/admin"
 	"ringlog/group"
 	"ringlog/meta"
 )
 
 // resources is the JSON API: its shapes are in resource_shapes.go.
-func (s *Server) resources() []admin.Resource {
-	return s.whenReady([]admin.Resource{
+func (s *Server) resources() []endpoint.Resource {
+	return s.whenReady([]endpoint.Resource{
 		{Name: "broker", Get: s.brokerResource, Public: true},
 		{Name: "topics", Get: s.topicsResource},
 		{Name: "partitions", Get: s.partitionsResource},
@@ -27,10 +27,10 @@ func (s *Server) resources() []admin.Resource {
 }
 
 // whenReady makes resources fail unless the broker is ready.
-func (s *Server) whenReady(list []admin.Resource) []admin.Resource {
+func (s *Server) whenReady(list []endpoint.Resource) []endpoint.Resource {
 	for i := range list {
 		get := list[i].Get
-		list[i].Get = func(ctx context.Context, question admin.Question) (any, error) {
+		list[i].Get = func(ctx context.Context, question endpoint.Question) (any, error) {
 			if !s.started.Load() || state(s.state.Load()) != stateReady {
 				return nil, fmt.Errorf("the broker is not ready: %s", s.health(ctx).Sentence)
 			}
@@ -40,7 +40,7 @@ func (s *Server) whenReady(list []admin.Resource) []admin.Resource {
 	return list
 }
 
-func (s *Server) brokerResource(ctx context.Context, _ admin.Question) (any, error) {
+func (s *Server) brokerResource(ctx context.Context, _ endpoint.Question) (any, error) {
 	health, stored, image := s.health(ctx), s.engine.Metrics(), s.broker.Image()
 	partitions := s.topics.look(s.broker, time.Now()).partitions
 	return &brokerShape{
@@ -52,7 +52,7 @@ func (s *Server) brokerResource(ctx context.Context, _ admin.Question) (any, err
 	}, nil
 }
 
-func (s *Server) topicsResource(_ context.Context, question admin.Question) (any, error) {
+func (s *Server) topicsResource(_ context.Context, question endpoint.Question) (any, error) {
 	s.topics.look(s.broker, time.Now())
 	answer := topicsShape{Topics: []topicShape{}}
 	for topic := range s.broker.Image().TopicsFrom(question.After) {
@@ -84,20 +84,20 @@ func shapeUsage(u *broker.Usage) usageShape {
 	}
 }
 
-func (s *Server) partitionsResource(_ context.Context, question admin.Question) (any, error) {
+func (s *Server) partitionsResource(_ context.Context, question endpoint.Question) (any, error) {
 	name := question.Value("topic")
 	if name == "" {
-		return nil, fmt.Errorf("%w: topic is required: /v1/partitions?topic=NAME", admin.ErrBadQuestion)
+		return nil, fmt.Errorf("%w: topic is required: /v1/partitions?topic=NAME", endpoint.ErrBadQuestion)
 	}
 	topic, err := s.broker.Topic([]byte(name))
 	if err != nil {
-		return nil, fmt.Errorf("topic %q: %w", name, admin.ErrNotFound)
+		return nil, fmt.Errorf("topic %q: %w", name, endpoint.ErrNotFound)
 	}
 	from := 0
 	if question.After != "" {
 		last, err := strconv.ParseUint(question.After, 10, 31) // as partitions are numbered: one more fits an int
 		if err != nil {
-			return nil, fmt.Errorf("%w: after is %q, not a partition", admin.ErrBadQuestion, question.After)
+			return nil, fmt.Errorf("%w: after is %q, not a partition", endpoint.ErrBadQuestion, question.After)
 		}
 		from = int(last) + 1
 	}
@@ -117,7 +117,7 @@ func (s *Server) partitionsResource(_ context.Context, question admin.Question) 
 	return &answer, nil
 }
 
-func (s *Server) groupsResource(ctx context.Context, question admin.Question) (any, error) {
+func (s *Server) groupsResource(ctx context.Context, question endpoint.Question) (any, error) {
 	answers, err := broker.AskAllGroups[*group.Listed](ctx, s.broker, func() any { return new(group.List) })
 	if err != nil {
 		return nil, err

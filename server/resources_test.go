@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/frontend/admin"
-	"ringlog/lag"
+	"ringlog/admin/endpoint"
+	"ringlog/group/lag"
 )
 
 // fields lists the fields of a shape with what they mean, those of lists below them.
@@ -148,7 +148,7 @@ func TestResourcesTellWhatIsThere(t *testing.T) {
 		}
 	}
 	stop(t, s)
-	if _, err := s.resources()[0].Get(t.Context(), admin.Question{}); err == nil || !strings.Contains(err.Error(), "stopping") {
+	if _, err := s.resources()[0].Get(t.Context(), endpoint.Question{}); err == nil || !strings.Contains(err.Error(), "stopping") {
 		t.Errorf("of a broker that has stopped: %v", err)
 	}
 }

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"strings"
 
-	"ringlog/frontend/admin"
-	"ringlog/internal/cluster"
-	"ringlog/internal/cluster/restart"
+	"ringlog/admin/endpoint"
+	"ringlog/cluster"
+	"ringlog/cluster/restart"
 	"ringlog/meta"
 )
 
 // restartProbes pace rolling restarts. /restartz covers the cluster. /insyncz covers this node only, so that one
 // failed node does not make the others unready; when it passes on every node, so does /restartz.
 // /stopz delays a stop that has already been decided, as the preStop hook of a pod.
-func (s *Server) restartProbes() []admin.Probe {
-	return []admin.Probe{
+func (s *Server) restartProbes() []endpoint.Probe {
+	return []endpoint.Probe{
 		{Path: "/restartz", Check: s.probeRestart},
 		{Path: "/insyncz", Check: s.probeInSync},
 		{Path: "/stopz", Check: s.probeStop, BeginWait: s.beginStopWait},

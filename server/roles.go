@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/meta"
 )
 
@@ -76,7 +76,7 @@ func (r *resolved) dropClientListeners() {
 		r.unopenedSecurity.secure = r.unopenedSecurity.secure || protocol != plaintext
 		r.unopenedSecurity.login = r.unopenedSecurity.login || r.security.Authenticates(protocol, e.name)
 	}
-	r.listeners, r.endpoint, r.native, r.added = nil, &endpoint{}, nil, nil
+	r.listeners, r.listenerConfig, r.native, r.added = nil, &listenerConfig{}, nil, nil
 }
 
 // isForBrokers reports whether this is a dedicated controller and a TLS or SASL setting may be meant for the brokers' listeners.

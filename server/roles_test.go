@@ -114,7 +114,7 @@ func TestDerivedPeerPort(t *testing.T) {
 	open := func(preferred uint16, seed, recorded string) (net.Listener, uint16) {
 		image, _, _, _ := meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: "c"})
 		image, _, _, _ = meta.Apply(image, 2, meta.JoinCluster{ID: 4, PeerAddress: recorded})
-		p := &peering{endpoint: endpoint{listen: address{"127.0.0.1", preferred}}, seeds: []string{seed}, anyPort: true}
+		p := &peering{listenerConfig: listenerConfig{listen: address{"127.0.0.1", preferred}}, seeds: []string{seed}, anyPort: true}
 		listener, err := p.open(t.Context(), image, 4)
 		if err != nil {
 			t.Fatal(err)
@@ -129,7 +129,7 @@ func TestDerivedPeerPort(t *testing.T) {
 	}
 	taken.Close()
 
-	reserved := &resolved{listeners: []*endpoint{{listen: address{host: "127.0.0.1"}}}}
+	reserved := &resolved{listeners: []*listenerConfig{{listen: address{host: "127.0.0.1"}}}}
 	defer reserved.reservePorts()() // no other process is given the port meanwhile
 	if port = reserved.listeners[0].listen.port; port == 0 {
 		t.Skip(needsReservedPorts)

@@ -14,10 +14,10 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/cluster/peer"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
-	"ringlog/internal/cluster/peer"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -66,12 +66,12 @@ func (c *Config) mappedProtocol(name string) string {
 }
 
 // firstSecure returns the first Kafka listener with SASL, or else with TLS, or else the first.
-func (r *resolved) firstSecure() *endpoint {
+func (r *resolved) firstSecure() *listenerConfig {
 	if r.isController() {
-		return &endpoint{protocol: plaintext}
+		return &listenerConfig{protocol: plaintext}
 	}
 	with := func(layer string) int {
-		return slices.IndexFunc(r.listeners, func(e *endpoint) bool { return strings.Contains(e.protocol, layer) }) + 1
+		return slices.IndexFunc(r.listeners, func(e *listenerConfig) bool { return strings.Contains(e.protocol, layer) }) + 1
 	}
 	return r.listeners[cmp.Or(with("SASL_SSL"), with("SASL"), with("SSL"), 1)-1]
 }
@@ -229,7 +229,7 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 	} else if c.isSecure() {
 		c.authority.Audit = &security.Audit{Logger: logqueue.WithoutLevel(c.Logger), BrokerLogger: brokerLogger}
 	}
-	for _, e := range append(c.clientEndpoints(), &endpoint{guard: c.adminSecurity}) {
+	for _, e := range append(c.clientEndpoints(), &listenerConfig{guard: c.adminSecurity}) {
 		if e.guard != nil && err == nil {
 			err = e.guard.LoadKeys(ctx)
 		}

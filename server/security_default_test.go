@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 )
 
 // checkSecurityApplied rejects a configuration that skipped a variable which asks for protection.

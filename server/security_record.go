@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ringlog/internal/cluster"
+	"ringlog/cluster"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/cluster"
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/cluster"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
+	"ringlog/test/kit/testenv"
 )
 
 func TestSecurityDecisions(t *testing.T) {

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/cluster"
-	"ringlog/internal/cluster/peer"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/cluster"
+	"ringlog/cluster/peer"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
+	"ringlog/test/kit/testenv"
 )
 
 // fixedWitness has the same record for every node.

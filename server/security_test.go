@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 	"ringlog/meta"
 )
 

@@ -12,19 +12,19 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/admin/clusterview"
+	"ringlog/admin/console"
+	"ringlog/admin/endpoint"
 	"ringlog/broker"
+	"ringlog/broker/mirror"
+	"ringlog/cluster"
 	"ringlog/engine"
-	"ringlog/frontend/admin"
+	"ringlog/extension/gateway"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/admin/console"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/base/wallclock"
-	"ringlog/internal/cluster"
-	"ringlog/internal/gateway"
-	"ringlog/internal/mirror"
-	"ringlog/internal/security"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
 )
@@ -83,7 +83,7 @@ type Server struct {
 	listener    listener
 	unlimit     func() // ends what keeps the listener's limits up to date
 	tools       controllerEndpoint
-	admin       *admin.Server
+	admin       *endpoint.Server
 	console     *console.Console
 	web         *security.Web // nil without an admin port
 	view        *clusterview.View

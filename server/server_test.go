@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/auth/jaas"
+	"ringlog/internal/auth/kerberos"
 	"ringlog/internal/base/kafkaconf"
-	"ringlog/internal/security/jaas"
-	"ringlog/internal/security/kerberos"
 )
 
 // Sources are the inputs of a configuration, in increasing order of precedence.

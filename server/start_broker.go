@@ -11,15 +11,15 @@ import (
 	"syscall"
 	"time"
 
+	"ringlog/admin/clusterview"
+	"ringlog/admin/endpoint"
 	"ringlog/broker"
 	"ringlog/engine"
-	"ringlog/frontend/admin"
+	"ringlog/engine/replica"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/producerbudget"
 	"ringlog/meta"
 	"ringlog/net/stream"
-	"ringlog/replica"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -33,7 +33,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 }
 
 // listenAdmin calls routes once s.web is set.
-func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, routes func() []admin.Route) error {
+func (s *Server) listenAdmin(ctx context.Context, resources []endpoint.Resource, routes func() []endpoint.Route) error {
 	s.openReadySocket()
 	if s.config.AdminAddr == AdminOff {
 		return nil
@@ -43,7 +43,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		return err
 	}
 	s.web = s.config.newWeb(s.identity.clusterID, s.started.Load)
-	options := admin.Options{
+	options := endpoint.Options{
 		Address:       at.String(),
 		AllowRemote:   s.config.AdminAllowRemote,
 		Hosts:         s.config.adminHosts(),
@@ -63,11 +63,11 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		Arguments:     redactArguments(os.Args[1:]),
 		Logger:        s.config.Logger,
 	}
-	s.admin, err = admin.Listen(ctx, options)
+	s.admin, err = endpoint.Listen(ctx, options)
 	if s.config.anyAdminPort && errors.Is(err, syscall.EADDRINUSE) { // containers on the host's network
 		s.config.Logger.Warn("the default admin port is in use: choosing a free one", "setting", "admin-addr")
 		options.Address = address{at.host, 0}.String()
-		s.admin, err = admin.Listen(ctx, options)
+		s.admin, err = endpoint.Listen(ctx, options)
 	}
 	return err
 }

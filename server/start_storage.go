@@ -12,13 +12,13 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/admin/doctor/gather"
 	"ringlog/buffer"
-	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/internal/base/affinity"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/replication/salvage"
 	"ringlog/server/internal/nodedir"
 )
 

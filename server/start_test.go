@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // Whichever step a startup ends after, the next one must still know that a disk lacks records. Otherwise it would serve

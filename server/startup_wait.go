@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/admin/health"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/base/features"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -33,7 +33,7 @@ const staleNamesTimeout = 2 * time.Minute
 // The node's own metadata may be outdated, so it admits nobody: only users from the configuration can log in, and an
 // authorizer allows only super users.
 type startupWait struct {
-	current atomic.Pointer[features.StartupWait] // nil unless the wait is announced
+	current atomic.Pointer[adminwire.StartupWait] // nil unless the wait is announced
 
 	mu        sync.Mutex
 	since     time.Time // zero unless the node waits
@@ -42,13 +42,13 @@ type startupWait struct {
 	listeners listenerGroup
 }
 
-// MarshalJSON responds to features.HealthTag.
+// MarshalJSON responds to adminwire.HealthTag.
 func (w *startupWait) MarshalJSON() ([]byte, error) {
 	return json.Marshal(health.Broker{Waiting: w.current.Load()})
 }
 
 // noteWait implements cluster.Options.Waiting.
-func (g *metadataGuard) noteWait(report *features.StartupWait) {
+func (g *metadataGuard) noteWait(report *adminwire.StartupWait) {
 	w := &g.wait
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -81,17 +81,17 @@ func (g *metadataGuard) noteWait(report *features.StartupWait) {
 	}
 }
 
-func (g *metadataGuard) describeSelf(report *features.StartupWait) {
+func (g *metadataGuard) describeSelf(report *adminwire.StartupWait) {
 	report.Directory, report.Peers = absolute(g.config.DataDir), g.config.peerList()
 	switch {
 	case g.found.stored != nil:
-		report.Holds, report.LastTerm, report.LastIndex = features.HoldsMetadata, g.found.storedTerm, g.found.stored.Index
+		report.Holds, report.LastTerm, report.LastIndex = adminwire.HoldsMetadata, g.found.storedTerm, g.found.stored.Index
 	case g.controller != nil: // it has joined in this run
-		report.Holds = features.HoldsMetadata
+		report.Holds = adminwire.HoldsMetadata
 	case g.found.empty:
-		report.Holds = features.HoldsNothing
+		report.Holds = adminwire.HoldsNothing
 	default:
-		report.Holds = features.HoldsUnreadable
+		report.Holds = adminwire.HoldsUnreadable
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 func TestStartupWaitIsAnErrorOnlyOnceDNSMustBeCurrent(t *testing.T) {
@@ -34,8 +34,8 @@ func TestStartupWaitIsAnErrorOnlyOnceDNSMustBeCurrent(t *testing.T) {
 		s := &Server{config: resolved}
 		g := &metadataGuard{config: resolved, life: &s.lifetime, found: &s.found}
 		g.found.empty, g.wait.since = true, time.Now().Add(-c.waited)
-		g.wait.current.Store(new(features.StartupWait)) // its listeners count as open
-		g.noteWait(&features.StartupWait{NodeID: 1, Silent: []string{c.peer}})
+		g.wait.current.Store(new(adminwire.StartupWait)) // its listeners count as open
+		g.noteWait(&adminwire.StartupWait{NodeID: 1, Silent: []string{c.peer}})
 		if strings.Contains(log.String(), "level=ERROR") != c.isError || g.wait.current.Load().Recent == c.isError {
 			t.Errorf("%+v: reports %+v and logs %q", c, g.wait.current.Load(), &log)
 		}

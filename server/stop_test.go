@@ -12,8 +12,8 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/replica"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // deafDisk takes operations and, while it is deaf, does nothing with them.

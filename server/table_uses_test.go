@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/group/lag"
 	"ringlog/internal/base/limits"
-	"ringlog/lag"
 )
 
 // newLimitDrill starts a broker with room for three lag series and 20 KB of transactional ids.

@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // diskTempDir is t.TempDir for the tests of disks, which start hundreds of brokers that create and sync many files. The

@@ -7,20 +7,20 @@ import (
 	"strconv"
 	"time"
 
-	"ringlog/frontend/admin"
-	"ringlog/internal/tier"
+	"ringlog/admin/endpoint"
+	"ringlog/broker/tier"
 )
 
 // tierPageTime is how long one request works before it ends its page.
 const tierPageTime = time.Second
 
-func (s *Server) tierResources() []admin.Resource {
-	return s.whenReady([]admin.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource, Costly: true},
-		{Name: "tier-held", Get: func(ctx context.Context, _ admin.Question) (any, error) { return s.broker.TierHeld(ctx) }, Costly: true}})
+func (s *Server) tierResources() []endpoint.Resource {
+	return s.whenReady([]endpoint.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource, Costly: true},
+		{Name: "tier-held", Get: func(ctx context.Context, _ endpoint.Question) (any, error) { return s.broker.TierHeld(ctx) }, Costly: true}})
 }
 
 // tierResource lists the partitions of tiered topics. A page holds whole topics.
-func (s *Server) tierResource(ctx context.Context, question admin.Question) (any, error) {
+func (s *Server) tierResource(ctx context.Context, question endpoint.Question) (any, error) {
 	page, until := tier.StatusPage{Partitions: []tier.Status{}}, time.Now().Add(tierPageTime)
 	if remote := s.broker.Tier(); remote != nil && !s.broker.Image().UsesRemoteStore() {
 		if err := remote.Mismatch(); err != nil {
@@ -40,15 +40,15 @@ func (s *Server) tierResource(ctx context.Context, question admin.Question) (any
 	return &page, nil
 }
 
-func (s *Server) tierVerifyResource(ctx context.Context, question admin.Question) (any, error) {
+func (s *Server) tierVerifyResource(ctx context.Context, question endpoint.Question) (any, error) {
 	partition, badPartition := strconv.ParseUint(question.Value("partition"), 10, 31)
 	offset, badOffset := strconv.ParseUint(cmp.Or(question.Value("offset"), "0"), 10, 63)
 	if badPartition != nil || badOffset != nil {
-		return nil, fmt.Errorf("%w: use /v1/tier-verify?topic=NAME&partition=NUMBER&offset=NUMBER", admin.ErrBadQuestion)
+		return nil, fmt.Errorf("%w: use /v1/tier-verify?topic=NAME&partition=NUMBER&offset=NUMBER", endpoint.ErrBadQuestion)
 	}
 	topic, err := s.broker.Topic([]byte(question.Value("topic")))
 	if err != nil || !topic.Config.Tier.Enabled || int(partition) >= len(topic.Partitions) || s.broker.Tier() == nil {
-		return nil, fmt.Errorf("tiered partition %d of %q: %w", partition, question.Value("topic"), admin.ErrNotFound)
+		return nil, fmt.Errorf("tiered partition %d of %q: %w", partition, question.Value("topic"), endpoint.ErrNotFound)
 	}
 	page, err := s.broker.Tier().Verify(ctx, topic.ID, int32(partition), int64(offset), time.Now().Add(tierPageTime))
 	if err == nil && page.Done && question.Value("warnings") == "true" {

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/admin/skew"
 	"ringlog/broker"
-	"ringlog/internal/admin/skew"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/admin/unlisted"
+	"ringlog/admin/unlisted"
 	"ringlog/meta"
 )
 

@@ -15,14 +15,14 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/admin/dump"
+	"ringlog/admin/health"
+	"ringlog/admin/unlisted"
 	"ringlog/broker"
-	"ringlog/dump"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/admin/unlisted"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication/salvage"
 	"ringlog/server/internal/nodedir"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/security/jaas"
+	"ringlog/internal/auth/jaas"
 )
 
 const (
@@ -91,7 +91,7 @@ func (r *resolved) ignoredWarnings() (all []SettingWarning) {
 		}
 	}
 	for name := range r.listenerLimits {
-		if !r.isController() && !slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return listenerLimitName(e.name) == name }) {
+		if !r.isController() && !slices.ContainsFunc(r.clientEndpoints(), func(e *listenerConfig) bool { return listenerLimitName(e.name) == name }) {
 			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, NATIVE or HTTP", true})
 		}
 	}

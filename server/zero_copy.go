@@ -4,10 +4,10 @@ import (
 	"net"
 	"syscall"
 
+	"ringlog/internal/auth/tlsconn"
 	"ringlog/internal/base/stripe"
-	"ringlog/internal/base/zerocopy"
-	"ringlog/internal/security/tlsconn"
 	"ringlog/net/stream"
+	"ringlog/net/zerocopy"
 )
 
 const zeroCopySetting = "ringlog.network.zero.copy"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what internal/test/charttest needs into bin/chart. Helm, Kubernetes and CoreDNS come from PATH, or else from
+# Installs what test/charttest needs into bin/chart. Helm, Kubernetes and CoreDNS come from PATH, or else from
 # conda-forge. The container runtime comes from Debian.
 set -euo pipefail
 cd "$(dirname "$0")/.."

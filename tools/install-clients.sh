@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Kafka clients that internal/test/clienttest runs, in the versions that are pinned
+# Installs the Kafka clients that test/clienttest runs, in the versions that are pinned
 # here and in its testdata, into the directory that is named. Uses the package managers as
 # they are set up. A client whose language is not there is left out, and named.
 # With "java" or "python" after the directory, only that language's clients are installed.
@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p "$1"
 to=$(cd "$1" && pwd)
-from=internal/test/clienttest/testdata
+from=test/clienttest/testdata
 kafka_versions=("java 4.4.0" "java-2.8 2.8.2") # folder, version
 maven_copy=org.apache.maven.plugins:maven-dependency-plugin:2.8:copy-dependencies
 

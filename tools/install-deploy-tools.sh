@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what internal/test/deploytest needs: Podman from Debian, and in bin/deploy nfpm and a Debian root file
+# Installs what test/deploytest needs: Podman from Debian, and in bin/deploy nfpm and a Debian root file
 # system with systemd. Needs root.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what internal/test/kerneltest needs: QEMU, and for each guest a kernel and a small root file system, in
+# Installs what test/kerneltest needs: QEMU, and for each guest a kernel and a small root file system, in
 # bin/kernels/ARCH. The guests' files come from Debian 12, whatever the host runs. Remove bin/kernels to get newer ones.
 set -euo pipefail
 cd "$(dirname "$0")/.."

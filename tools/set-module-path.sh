@@ -27,7 +27,7 @@ GOFMT=$("${GO:-go}" env GOROOT)/bin/gofmt
 export OLD TREES
 
 # The changelog describes releases that had the old path.
-git grep -zlF "$OLD" -- '*.go' '*go.mod' '*.md' '*.sh' Makefile Dockerfile internal/test/lint/testdata \
+git grep -zlF "$OLD" -- '*.go' '*go.mod' '*.md' '*.sh' Makefile Dockerfile test/lint/testdata \
   ':!CHANGELOG.md' ':!tools/set-module-path.sh' | xargs -0 perl -0777 -pi -e '
   my ($old, $new) = (quotemeta $ENV{OLD}, $ENV{NEW});
   # Packages and their symbols, unless they continue a file path or a URL.

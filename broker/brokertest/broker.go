@@ -9,8 +9,8 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/meta"
-	"ringlog/replica"
 )
 
 // NodeID is the id of the one broker.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/accessname"
+	"ringlog/admin/accessname"
 	"ringlog/meta"
 )
 

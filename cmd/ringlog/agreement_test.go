@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/offsetreset"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/group/offsetreset"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // surfaces reaches one broker through the command line and through the console.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/base/porttest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // namedPipe is an output that nobody reads until the test does.

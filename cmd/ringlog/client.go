@@ -17,12 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
+	"ringlog/admin/clusterstatus"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/reqtimeout"
-	"ringlog/internal/bench/wiretap"
-	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
+	"ringlog/perf/wiretap"
 )
 
 // dialTimeoutMax bounds one attempt to connect, whatever --timeout allows for all.

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/tlsconn"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/bench/watchdog"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/tlsconn"
 	"ringlog/perf"
+	"ringlog/perf/watchdog"
 )
 
 const securityHint = "if the listener uses TLS or SASL, pass --command-config client.properties, or -X tls.ca=FILE -X user=NAME -X pass=PASSWORD"

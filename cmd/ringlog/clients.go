@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/clientadmin"
-	"ringlog/internal/clientmetrics"
+	"ringlog/admin/clientadmin"
+	"ringlog/broker/clientmetrics"
 )
 
 func newClients(app *application) *cobra.Command {

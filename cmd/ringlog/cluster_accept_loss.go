@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/unlisted"
-	"ringlog/internal/lostlogs"
+	"ringlog/admin/unlisted"
 	"ringlog/meta"
+	"ringlog/replication/lostlogs"
 )
 
 // acceptedLoss is the JSON output of `cluster accept-loss`.

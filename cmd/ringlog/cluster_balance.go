@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/rebalance"
+	"ringlog/admin/rebalance"
 )
 
 const (

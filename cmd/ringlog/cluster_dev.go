@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/internal/base/units"
-	"ringlog/internal/drill/devcluster"
 	"ringlog/server"
 )
 

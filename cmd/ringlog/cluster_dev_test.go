@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // launchDev runs `cluster dev --json` and returns its nodes and a function that interrupts it.

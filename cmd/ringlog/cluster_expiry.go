@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterstatus"
+	"ringlog/internal/adminwire"
 )
 
 // expiryReport is the result of `cluster expiry` and `cluster expiry resume`.
@@ -107,7 +107,7 @@ func (app *application) printExpiry(brokers []clusterstatus.BrokerExpiry) error 
 			offset := (time.Duration(e.OffsetMillis) * time.Millisecond).Round(time.Second)
 			rows = append(rows, []string{fmt.Sprint(b.Broker), time.UnixMilli(e.NowMillis).UTC().Format(time.RFC3339), offset.String(), state})
 			for _, id := range slices.Sorted(maps.Keys(e.WrongClocks)) {
-				if note := fmt.Sprintf("The clock of node %d is %s the agreed time.", id, features.DescribeOffset(e.WrongClocks[id])); !slices.Contains(notes, note) {
+				if note := fmt.Sprintf("The clock of node %d is %s the agreed time.", id, adminwire.DescribeOffset(e.WrongClocks[id])); !slices.Contains(notes, note) {
 					notes = append(notes, note)
 				}
 			}

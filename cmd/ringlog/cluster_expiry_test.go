@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterstatus"
+	"ringlog/internal/adminwire"
 )
 
 func TestResumeFailsIfABrokerIsUnknown(t *testing.T) {
-	brokers := []clusterstatus.BrokerExpiry{{Broker: 1, Expiry: &features.Expiry{}}, {Broker: 2, Resumed: true}, {Broker: 3, Error: "no"}, {Broker: 4}}
+	brokers := []clusterstatus.BrokerExpiry{{Broker: 1, Expiry: &adminwire.Expiry{}}, {Broker: 2, Resumed: true}, {Broker: 3, Error: "no"}, {Broker: 4}}
 	if err := resumeFailure(brokers[:2]); err != nil {
 		t.Error(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/unlisted"
-	"ringlog/internal/base/features"
+	"ringlog/admin/unlisted"
+	"ringlog/internal/adminwire"
 )
 
 func newClusterLogs(app *application) *cobra.Command {
@@ -154,7 +154,7 @@ func (app *application) printAdoption(r unlisted.Response, request unlisted.Requ
 	}
 	fmt.Fprintf(app.output, "Adopted as topic %s, with unlimited retention and no compaction.\n", r.Topic)
 	if len(r.Remaining) > 0 {
-		fmt.Fprintf(app.output, "Still unlisted: %s. Once the topic is in sync and you have checked it, run ringlog cluster logs drop %s\n", count(len(r.Remaining), "other log"), features.Operands(request.Topic))
+		fmt.Fprintf(app.output, "Still unlisted: %s. Once the topic is in sync and you have checked it, run ringlog cluster logs drop %s\n", count(len(r.Remaining), "other log"), adminwire.Operands(request.Topic))
 	}
 }
 

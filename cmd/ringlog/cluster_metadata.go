@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
+	"ringlog/admin/clusterstatus"
 	"ringlog/internal/base/hostport"
 	"ringlog/server"
 )

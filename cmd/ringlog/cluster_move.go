@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/rebalance"
+	"ringlog/admin/rebalance"
 )
 
 func newClusterMove(app *application) *cobra.Command {

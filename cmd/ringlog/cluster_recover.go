@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server"
@@ -164,7 +164,7 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 	}
 	if len(topics) > 0 {
 		fmt.Fprintf(out, "After the start, to bring %s online and accept the loss:\n  ringlog cluster elect --unclean %s\n",
-			count(len(topics), "offline partition"), features.Operands(slices.Compact(topics)...))
+			count(len(topics), "offline partition"), adminwire.Operands(slices.Compact(topics)...))
 	}
 }
 

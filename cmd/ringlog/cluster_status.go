@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/health"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/health"
+	"ringlog/internal/adminwire"
 )
 
 func newClusterStatus(app *application) *cobra.Command {
@@ -107,7 +107,7 @@ func (app *application) printFindings(problems []health.Problem, allFixes bool) 
 	}
 }
 
-func (app *application) printFixes(fixes []features.Fix) {
+func (app *application) printFixes(fixes []adminwire.Fix) {
 	for _, fix := range fixes {
 		if fix.LosesData {
 			fmt.Fprintf(app.output, "  Loses data: %s\n    Lost: %s\n", printable(fix.String()), printable(fix.Loss))
@@ -129,7 +129,7 @@ func (app *application) printUnhealthyDisks(brokers []*clusterstatus.Broker) {
 	rows := [][]string{{"DISK", "BROKER", "STATE", "CAUSE"}}
 	for _, b := range brokers {
 		for _, d := range b.Disks {
-			if d.State != features.DiskOnline {
+			if d.State != adminwire.DiskOnline {
 				rows = append(rows, []string{d.Path, fmt.Sprint(b.ID), string(d.State), d.Error})
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
+	"ringlog/admin/clusterstatus"
 	"ringlog/meta"
 )
 

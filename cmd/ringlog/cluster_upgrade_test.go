@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/testkit/porttest"
+	"ringlog/admin/clusterstatus"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server"

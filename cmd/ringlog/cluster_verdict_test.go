@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/health"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/health"
 )
 
 func TestClusterVerdictNamesLimits(t *testing.T) {

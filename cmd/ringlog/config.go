@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/frontend/security"
 	"ringlog/internal/base/units"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 

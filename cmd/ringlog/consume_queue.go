@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/queueadmin"
 	"ringlog/client"
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/queueadmin"
 	"ringlog/client"
-	"ringlog/internal/admin/queueadmin"
 	"ringlog/meta"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // TestQueueLocksForPipe has a broker of its own, whose counters it reads.

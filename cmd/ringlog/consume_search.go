@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/schemas"
-	"ringlog/internal/admin/search"
-	"ringlog/internal/base/recordjson"
+	"ringlog/admin/schemas"
+	"ringlog/admin/search"
 	"ringlog/record"
+	"ringlog/record/recordjson"
 )
 
 const searchHelp = `--search and --filter print only matching records, and --count counts those. A

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"ringlog/admin/readable"
 	"ringlog/client"
-	"ringlog/internal/admin/readable"
 	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/base/seek"
 )

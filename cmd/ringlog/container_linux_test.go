@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/doctor"
+	"ringlog/admin/doctor"
 	"ringlog/internal/base/readysocket"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // inImage makes the brokers that the test starts, and the returned script, run as in one container.

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/doctor"
+	"ringlog/admin/doctor"
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/record"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // rot overwrites four bytes in the middle of a stopped broker's first segment.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // The bootstrap user has two credentials, and here deletes itself.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // TestAnotherUserIsToldAsWhomToLookInside: a broker runs as a user of its own, and who administers it is another one, to whom a bare

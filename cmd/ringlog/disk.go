@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/disks"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/disks"
+	"ringlog/internal/adminwire"
 	"ringlog/server"
 )
 
@@ -134,7 +134,7 @@ func (app *application) printDisks(found []disks.Disk, withReplicas bool) {
 	var notes strings.Builder
 	for _, d := range found {
 		broker, path := fmt.Sprint(d.Broker), printable(d.Path)
-		if d.State == features.DiskOffline {
+		if d.State == adminwire.DiskOffline {
 			rows = append(rows, []string{broker, path, string(d.State), "-", "-", "-", "-", "-"})
 			fmt.Fprintf(&notes, "Broker %d: %s\n", d.Broker, printable(d.Error))
 			continue

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/disks"
+	"ringlog/admin/disks"
 )
 
 // replicaWeight is how many bytes the move of an empty replica counts as in the percentage.

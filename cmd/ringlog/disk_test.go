@@ -13,12 +13,12 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/doctor"
-	"ringlog/internal/admin/disks"
-	"ringlog/internal/drill"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/disks"
+	"ringlog/admin/doctor"
+	"ringlog/admin/drill"
+	"ringlog/admin/drill/devcluster"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // threeDisks is a broker with three directories, each with two partitions of orders.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/doctor"
-	"ringlog/doctor/gather"
+	"ringlog/admin/doctor"
+	"ringlog/admin/doctor/gather"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/security/clientauth"
 	"ringlog/server"
 )
 

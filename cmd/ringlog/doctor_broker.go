@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/doctor"
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/base/features"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/doctor"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/readysocket"
 	"ringlog/server"
@@ -53,7 +53,7 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 	asking, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
 	for _, c := range clusterstatus.Controllers(asking, seed) {
-		b.Controllers, nodes = append(b.Controllers, doctor.Controller{ID: c.ID, Address: c.Address, Up: c.State == features.ControllerUp}), append(nodes, c.ID)
+		b.Controllers, nodes = append(b.Controllers, doctor.Controller{ID: c.ID, Address: c.Address, Up: c.State == adminwire.ControllerUp}), append(nodes, c.ID)
 	}
 	for i := range answer.Brokers {
 		nodes = append(nodes, answer.Brokers[i].NodeID)

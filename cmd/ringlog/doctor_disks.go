@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ringlog/doctor"
-	"ringlog/doctor/gather"
+	"ringlog/admin/doctor"
+	"ringlog/admin/doctor/gather"
 	"ringlog/server"
 )
 

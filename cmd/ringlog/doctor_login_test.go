@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestDoctorKeepsALoginFromOtherListeners(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/doctor"
+	"ringlog/admin/doctor"
 	"ringlog/server"
 )
 

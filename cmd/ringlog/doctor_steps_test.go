@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/doctor"
+	"ringlog/admin/doctor"
 )
 
 func TestDoctorShowsAHungCheckAtOnceAndBlamesNoListener(t *testing.T) {

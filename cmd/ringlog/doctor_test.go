@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/doctor"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/doctor"
+	"ringlog/internal/base/porttest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // examined runs doctor and returns its report, whatever this machine is like.

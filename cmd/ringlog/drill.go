@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/drill"
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill"
+	"ringlog/admin/drill/devcluster"
 )
 
 var drillAcks = map[string]drill.Acks{

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 	"ringlog/raftctl"
 	"ringlog/server"
 )

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ringlog/dump"
-	"ringlog/internal/storedir"
+	"ringlog/admin/dump"
+	"ringlog/engine/storedir"
 	"ringlog/server"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"ringlog/dump"
+	"ringlog/admin/dump"
 	"ringlog/record"
 )
 

@@ -12,13 +12,13 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/dump"
+	"ringlog/admin/dump"
+	"ringlog/admin/recordline"
+	"ringlog/engine/replica"
 	"ringlog/engine/segment"
-	"ringlog/internal/admin/recordline"
-	"ringlog/internal/layout"
+	"ringlog/internal/base/fieldmap"
 	"ringlog/meta"
 	"ringlog/raftctl"
-	"ringlog/replica"
 )
 
 // showFile shows one file of a data directory, whichever it is.
@@ -139,10 +139,10 @@ func (d *dumper) showStored(output *bufio.Writer, path string) error {
 }
 
 // printStored writes every field, with its bytes or without.
-func (d *dumper) printStored(output *bufio.Writer, report *storedReport, data []byte, fields []layout.Field) {
+func (d *dumper) printStored(output *bufio.Writer, report *storedReport, data []byte, fields []fieldmap.Field) {
 	fmt.Fprintf(output, "%s: %s, %d bytes\n", report.File, report.Kind, len(data))
 	if d.hex {
-		_ = layout.Write(output, 0, data, fields) // output keeps the error
+		_ = fieldmap.Write(output, 0, data, fields) // output keeps the error
 	} else {
 		var rows [][]string
 		for i, f := range fields {
@@ -297,7 +297,7 @@ func (d *dumper) showFrames(ctx context.Context, output *bufio.Writer, s *dump.S
 		d.shown++
 		report := newFrameReport(&frames[i])
 		var data []byte
-		var fields []layout.Field
+		var fields []fieldmap.Field
 		if d.hex {
 			var err error
 			if data, fields, err = s.FrameBytes(name, &frames[i], store); err != nil {
@@ -313,7 +313,7 @@ func (d *dumper) showFrames(ctx context.Context, output *bufio.Writer, s *dump.S
 		}
 		printFrame(output, &report)
 		if d.hex {
-			if err := layout.Write(output, report.Position, data, fields); err != nil {
+			if err := fieldmap.Write(output, report.Position, data, fields); err != nil {
 				return err
 			}
 		}

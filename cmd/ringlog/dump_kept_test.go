@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // keptFixture was written by a broker whose last journal frame had lost its table.

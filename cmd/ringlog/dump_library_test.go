@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"ringlog/engine/store"
-	"ringlog/internal/storedir"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/engine/storedir"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestDumpReadsAStoreAndABrokerRejectsIt(t *testing.T) {

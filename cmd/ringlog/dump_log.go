@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/dump"
-	"ringlog/internal/admin/recordline"
-	"ringlog/internal/layout"
+	"ringlog/admin/dump"
+	"ringlog/admin/recordline"
+	"ringlog/internal/base/fieldmap"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -49,7 +49,7 @@ type hexField struct {
 }
 
 // hexFields joins the names of fields with their bytes; base is where data begins in its file.
-func hexFields(base int64, data []byte, fields []layout.Field) []hexField {
+func hexFields(base int64, data []byte, fields []fieldmap.Field) []hexField {
 	out := make([]hexField, 0, len(fields))
 	for _, f := range fields {
 		part := data[min(f.At, len(data)):min(f.At+f.Bytes, len(data))]
@@ -132,7 +132,7 @@ func (d *dumper) shower(output *bufio.Writer, label string, filter *recordFilter
 		}
 		d.shown++
 		report := newBatchReport(label, at)
-		var fields []layout.Field
+		var fields []fieldmap.Field
 		if d.hex {
 			var err error
 			if fields, err = record.Annotate(at.Batch); err != nil {
@@ -151,7 +151,7 @@ func (d *dumper) shower(output *bufio.Writer, label string, filter *recordFilter
 		}
 		printBatch(output, &report, &heading)
 		if d.hex {
-			return layout.Write(output, at.Position, at.Batch, fields)
+			return fieldmap.Write(output, at.Position, at.Batch, fields)
 		}
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"ringlog/dump"
-	"ringlog/internal/storedir"
+	"ringlog/admin/dump"
+	"ringlog/engine/storedir"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server"

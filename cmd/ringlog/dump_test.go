@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // onceKilled is the data directory of a broker that was killed, with records of orders that

@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/doctor"
-	"ringlog/doctor/gather"
-	"ringlog/internal/bench/wiretap"
+	"ringlog/admin/doctor"
+	"ringlog/admin/doctor/gather"
 	"ringlog/meta"
+	"ringlog/perf/wiretap"
 )
 
 // exitCode is what scripts go by. The numbers are part of the interface.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/quotafetch"
+	"ringlog/admin/quotafetch"
 )
 
 // fetchOnce sends one fetch request for the partition and offset in options. It returns the records, and the offset after

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/admin/bulk"
+	"ringlog/internal/base/bulk"
 	"ringlog/internal/base/pacing"
 )
 

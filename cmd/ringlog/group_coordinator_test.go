@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestGroupCommandsWaitForCoordinator(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/admin/groupadmin"
-	"ringlog/internal/admin/lagverdict"
-	"ringlog/lag"
+	"ringlog/admin/clusterview"
+	"ringlog/admin/lagverdict"
+	"ringlog/group/groupadmin"
+	"ringlog/group/lag"
 )
 
 // groupReport is one group: who is in it, and how far it has come.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/admin/offsetreset"
+	"ringlog/group/offsetreset"
 )
 
 // groupOffset is one offset of a group.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/admin/offsetreset"
+	"ringlog/group/offsetreset"
 	"ringlog/internal/base/seek"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
+	"ringlog/admin/clusterstatus"
 )
 
 const (

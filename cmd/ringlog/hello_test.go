@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // doorway passes connections on to a broker once it is open, and until then closes them, as a machine does whose

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/groupadmin"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/group/groupadmin"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // endlessLine is input without a line ending. It counts the bytes that were read.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestRestartWithoutTheFileKeepsRetention(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/engine/segment"
-	"ringlog/internal/drill/devcluster"
 	"ringlog/server"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/lagverdict"
-	"ringlog/lag"
+	"ringlog/admin/lagverdict"
+	"ringlog/group/lag"
 )
 
 // lagReport is how far a group is behind in one partition, and what the table needs to say it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 const (

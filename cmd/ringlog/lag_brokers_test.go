@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 func TestOnlyCompleteAndRecentSamplesAreReused(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // The broker is killed under a watch and comes back: the watch says each once, goes on, and ends without a failure when it is interrupted.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/admin/queueadmin"
-	"ringlog/lag"
+	"ringlog/admin/queueadmin"
+	"ringlog/group/lag"
 )
 
 // takeQueues adds the queues among listed to a sample, with the oldest unfinished offset as their commit.

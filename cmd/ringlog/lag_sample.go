@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/admin/bulk"
-	"ringlog/internal/admin/groupadmin"
+	"ringlog/group/groupadmin"
+	"ringlog/group/lag"
+	"ringlog/internal/base/bulk"
 	"ringlog/internal/base/retentiontag"
-	"ringlog/lag"
 )
 
 const (

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/admin/lagverdict"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/lag"
+	"ringlog/admin/clusterview"
+	"ringlog/admin/lagverdict"
+	"ringlog/group/lag"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // lagReports says what the last of the samples means.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/lag"
+	"ringlog/group/lag"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // Partition 0 drains while partition 1, which has no commit, grows. The command sees that in its own samples, or takes it

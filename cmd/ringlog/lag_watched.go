@@ -16,10 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/admin/clusterview"
+	"ringlog/admin/clusterview"
+	"ringlog/group/lag"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/security/clientauth"
-	"ringlog/lag"
 )
 
 // watchedGroups is what a broker knows of its groups. Any Kafka has groups; only a Ringlog broker watches them. The zero value

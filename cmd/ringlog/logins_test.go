@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // securityGuideBlock returns the first block of code in the security guide that contains text.

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // benchMember is a member of a group on a connection of its own. It says what clients say, when they say it,

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/broker/mirror"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/mirror"
 )
 
 func newMirror(app *application) *cobra.Command {

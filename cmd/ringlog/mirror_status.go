@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/mirror"
+	"ringlog/broker/mirror"
 )
 
 func (app *application) printMirror(m mirror.Status, partitions bool) {

@@ -12,8 +12,8 @@ import (
 
 	"ringlog/client"
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/bench/wiretap"
 	"ringlog/internal/nativewire"
+	"ringlog/perf/wiretap"
 )
 
 const nativeAddrUsage = "native `addresses` of brokers, separated by commas, for --protocol native"

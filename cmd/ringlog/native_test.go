@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestNativeProtocol(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ringlog/internal/admin/offsetreset"
+	"ringlog/group/offsetreset"
 	"ringlog/internal/base/textfile"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
+	"ringlog/perf/lab"
+	"ringlog/perf/watchdog"
 )
 
 func newPerf(app *application) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 func newPerfBeside(app *application) *cobra.Command {

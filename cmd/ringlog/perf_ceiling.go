@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 func newPerfBare(app *application) *cobra.Command {

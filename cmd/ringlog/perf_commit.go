@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf/commit"
+	"ringlog/perf/lab"
 )
 
 func newPerfCommit(app *application) *cobra.Command {

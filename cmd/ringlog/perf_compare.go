@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/bench/chart"
-	"ringlog/internal/bench/lab"
+	"ringlog/internal/base/chart"
+	"ringlog/perf/lab"
 )
 
 type perfCompare struct {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
 	"ringlog/perf/commit"
+	"ringlog/perf/lab"
 )
 
 // watchedCluster is where the conditions of a run are read. The default --brokers may be another cluster than a native run's.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/ringlogtest"
 )
 
 const needsSharedMemory = "the test runs where /dev/shm is a writable tmpfs"

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/internal/bench/ending"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/wiretap"
 	"ringlog/perf"
+	"ringlog/perf/ending"
+	"ringlog/perf/lab"
+	"ringlog/perf/wiretap"
 )
 
 const runTimeoutUsage = "fail once a broker has not responded, or has only rejected requests, for this long; raise it to measure through a stall"

@@ -16,10 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // endingCase is a way to end a run. All drivers meet it together, on one broker.

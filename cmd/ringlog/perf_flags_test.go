@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/perf"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestPerfReportsWhatApplied(t *testing.T) {

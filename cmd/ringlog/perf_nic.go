@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/doctor/gather"
+	"ringlog/admin/doctor/gather"
 	"ringlog/internal/base/units"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/niclab"
+	"ringlog/perf/lab"
+	"ringlog/perf/niclab"
 )
 
 type perfNIC struct {

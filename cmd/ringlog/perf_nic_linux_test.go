@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"ringlog/internal/bench/niclab"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/perf/niclab"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // nicCommand uses the binary, because the lab replaces its process.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 // printReport writes a report for people.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/perf"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestPerfNativeProduceCountsRequests(t *testing.T) {

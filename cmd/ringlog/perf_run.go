@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 type perfRun struct {

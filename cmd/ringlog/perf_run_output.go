@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/bench/chart"
-	"ringlog/internal/bench/lab"
+	"ringlog/internal/base/chart"
+	"ringlog/perf/lab"
 )
 
 // runOutput is where the report of a set of runs goes.

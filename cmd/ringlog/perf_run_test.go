@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestPerfRunAndCompare(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/doctor/gather"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/scale"
+	"ringlog/admin/doctor/gather"
+	"ringlog/perf/lab"
+	"ringlog/perf/scale"
 	"ringlog/server"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/bench/scale"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/perf/scale"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestPerfScaleReportsAndCleansUpAfterInterrupt(t *testing.T) {

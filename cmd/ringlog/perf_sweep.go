@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 func (r *perfRun) checkSweep(workloads []lab.Workload) error {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/perf"
 	"ringlog/perf/commit"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // TestPerfCountsWhatItSent: what perf produce reports as sent is what perf

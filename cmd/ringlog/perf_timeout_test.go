@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/bench/watchdog"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
+	"ringlog/perf/watchdog"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestPerfNativeProduceFailsOnFrozenBroker(t *testing.T) {

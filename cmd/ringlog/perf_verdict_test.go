@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestPerfRunPrintsTheVerdictFirst(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 func (r *perfRun) addWorkerFlags(flags *pflag.FlagSet) {

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestPerfWorkersCountWhatTheTopicsHold(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/admin/traffic"
-	"ringlog/internal/bench/calibrate"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/sizing"
+	"ringlog/admin/sizing"
+	"ringlog/admin/traffic"
+	"ringlog/perf/calibrate"
+	"ringlog/perf/lab"
 )
 
 type planCommand struct {

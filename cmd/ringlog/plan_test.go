@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/bench/sizing"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/sizing"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestPlanPrecedenceAndOutputs(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/recordline"
+	"ringlog/admin/recordline"
 )
 
 // produceFlags are what `ringlog produce` is told.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/schemas"
+	"ringlog/admin/schemas"
 )
 
 // produceSchemas are the flags that encode keys and values with registered schemas.

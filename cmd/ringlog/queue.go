@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/queueadmin"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/queueadmin"
 	"ringlog/meta"
 )
 

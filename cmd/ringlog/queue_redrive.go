@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/queueadmin"
-	"ringlog/internal/admin/redrive"
+	"ringlog/admin/queueadmin"
+	"ringlog/group/redrive"
+	"ringlog/group/share"
 	"ringlog/internal/base/seek"
-	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/offsetreset"
-	"ringlog/internal/admin/queueadmin"
+	"ringlog/admin/queueadmin"
+	"ringlog/group/offsetreset"
 )
 
 func newQueueReset(app *application) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/accessname"
+	"ringlog/admin/accessname"
 	"ringlog/internal/base/units"
 )
 

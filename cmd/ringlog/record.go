@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/recordline"
+	"ringlog/admin/recordline"
 )
 
 type jsonRecord = recordline.Line

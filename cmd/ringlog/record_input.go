@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/base/recordjson"
+	"ringlog/record/recordjson"
 )
 
 var (

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/framing"
-	"ringlog/internal/security/clientauth"
 )
 
 // refusals reads along on a producer's connections and remembers what brokers refused last. The client itself repeats what may

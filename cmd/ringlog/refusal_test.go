@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // A client repeats in silence what a full disk refuses. Whoever waited for it is told why, and what to do; not

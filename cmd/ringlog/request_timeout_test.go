@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/framing"
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 	"ringlog/server/servertest"
 )
 

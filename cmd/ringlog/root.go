@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/logqueue"
-	"ringlog/internal/security/clientauth"
 )
 
 const defaultBrokers = "127.0.0.1:9092"

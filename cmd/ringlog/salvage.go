@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/salvageadmin"
-	"ringlog/internal/base/features"
+	"ringlog/admin/salvageadmin"
+	"ringlog/internal/adminwire"
 )
 
 func newSalvage(app *application) *cobra.Command {
@@ -176,7 +176,7 @@ func (app *application) salvageProgress(name string, entries []salvageadmin.Entr
 }
 
 // heldFailure reports the logs that brokers could not set aside, or is nil.
-func heldFailure(held []features.SalvageHeld) error {
+func heldFailure(held []adminwire.SalvageHeld) error {
 	if len(held) == 0 {
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/salvageadmin"
-	"ringlog/internal/base/features"
+	"ringlog/admin/salvageadmin"
+	"ringlog/internal/adminwire"
 )
 
 func newSalvageExport(app *application) *cobra.Command {
@@ -33,9 +33,9 @@ transactions, and decodes committed group offsets.`,
 		encoder := json.NewEncoder(output)
 		encoder.SetEscapeHTML(false)
 		advance, done := app.salvageProgress("exporting", l.Entries, 1)
-		counts := map[features.SalvageOutcome]int{}
+		counts := map[adminwire.SalvageOutcome]int{}
 		failures := salvageadmin.Export(ctx, client, l.Entries, salvageadmin.Limits{}, advance, func(e salvageadmin.Entry, r salvageadmin.Record) error {
-			if counts[r.Outcome]++; r.Outcome == features.SalvageAborted && !*withAborted {
+			if counts[r.Outcome]++; r.Outcome == adminwire.SalvageAborted && !*withAborted {
 				return nil
 			}
 			if err := encoder.Encode(r.Line(e)); err != nil {
@@ -44,10 +44,10 @@ transactions, and decodes committed group offsets.`,
 			return nil
 		})
 		done()
-		if aborted := counts[features.SalvageAborted]; aborted > 0 && !*withAborted {
+		if aborted := counts[adminwire.SalvageAborted]; aborted > 0 && !*withAborted {
 			fmt.Fprintf(app.errorOutput, "left out %s of aborted transactions: see --include-aborted\n", count(aborted, "record"))
 		}
-		if open := counts[features.SalvageOpen]; open > 0 {
+		if open := counts[adminwire.SalvageOpen]; open > 0 {
 			fmt.Fprintf(app.errorOutput, "warning: printed %s of open transactions, which may have been aborted\n", count(open, "record"))
 		}
 		if len(l.Entries)+len(l.Evicted) == 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/salvageadmin"
+	"ringlog/admin/salvageadmin"
 )
 
 type replayReport struct {

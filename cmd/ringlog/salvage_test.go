@@ -20,15 +20,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/clusterstatus"
-	"ringlog/internal/admin/salvageadmin"
-	"ringlog/internal/base/features"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/salvage"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/clusterstatus"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/salvageadmin"
+	"ringlog/internal/adminwire"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/salvage"
+	"ringlog/test/kit/ringlogtest"
 )
 
 const asAlice = " -X user=alice -X pass=secret"
@@ -387,15 +387,15 @@ func testSalvageAuthorization(s *salvageSite, ids map[string]string) {
 	// These requests bypass the command's own listing and checks.
 	alice := s.connect(s.login("user=alice", "pass=secret"))
 	for _, q := range []struct {
-		request features.SalvageRequest
+		request adminwire.SalvageRequest
 		change  bool
 		want    *kerr.Error
 	}{
-		{features.SalvageRequest{Op: features.SalvageMarkReplayed, ID: guarded}, true, kerr.TopicAuthorizationFailed},
-		{features.SalvageRequest{Op: features.SalvageRead, ID: ids["reused"]}, false, kerr.ClusterAuthorizationFailed},
-		{features.SalvageRequest{Op: features.SalvageDrop, ID: ids["reused"]}, true, kerr.ClusterAuthorizationFailed},
-		{features.SalvageRequest{Op: features.SalvageDrop, ID: guarded}, false, kerr.InvalidRequest},
-		{features.SalvageRequest{Op: "burn", ID: guarded}, false, kerr.InvalidRequest},
+		{adminwire.SalvageRequest{Op: adminwire.SalvageMarkReplayed, ID: guarded}, true, kerr.TopicAuthorizationFailed},
+		{adminwire.SalvageRequest{Op: adminwire.SalvageRead, ID: ids["reused"]}, false, kerr.ClusterAuthorizationFailed},
+		{adminwire.SalvageRequest{Op: adminwire.SalvageDrop, ID: ids["reused"]}, true, kerr.ClusterAuthorizationFailed},
+		{adminwire.SalvageRequest{Op: adminwire.SalvageDrop, ID: guarded}, false, kerr.InvalidRequest},
+		{adminwire.SalvageRequest{Op: "burn", ID: guarded}, false, kerr.InvalidRequest},
 	} {
 		if got := s.sendRaw(alice, q.request, q.change); got.ErrorCode != q.want.Code {
 			s.Errorf("%+v: got %+v, want %v", q.request, got, q.want)
@@ -412,7 +412,7 @@ func testSalvageAuthorization(s *salvageSite, ids map[string]string) {
 	s.expect("salvage drop --execute"+entry, exitRefused, denied)
 	s.expect("quota set --user alice consumer_byte_rate=10", exitOK)
 	s.await("quota list", exitOK, "alice")
-	s.sendRaw(alice, features.SalvageRequest{Op: features.SalvageRead, ID: guarded}, false)
+	s.sendRaw(alice, adminwire.SalvageRequest{Op: adminwire.SalvageRead, ID: guarded}, false)
 	if strings.Contains(s.get(1, "", "/metrics"), "ringlog_security_throttles_total 0\n") {
 		s.Error("a read was not charged")
 	}
@@ -439,11 +439,11 @@ func testSalvageAuthorization(s *salvageSite, ids map[string]string) {
 	s.expectValues("consume reused --until end", "old")
 }
 
-func (s *salvageSite) sendRaw(client *kgo.Client, q features.SalvageRequest, change bool) (r features.SalvageResponse) {
+func (s *salvageSite) sendRaw(client *kgo.Client, q adminwire.SalvageRequest, change bool) (r adminwire.SalvageResponse) {
 	body, err := json.Marshal(q)
 	s.check(err)
 	var tags kmsg.Tags
-	if tags.Set(features.SalvageTag, body); change {
+	if tags.Set(adminwire.SalvageTag, body); change {
 		response, err := (&kmsg.DeleteRecordsRequest{UnknownTags: tags}).RequestWith(s.Context(), client.Broker(1))
 		s.check(err)
 		tags = response.UnknownTags
@@ -453,7 +453,7 @@ func (s *salvageSite) sendRaw(client *kgo.Client, q features.SalvageRequest, cha
 		tags = response.UnknownTags
 	}
 	tags.Each(func(tag uint32, value []byte) {
-		if tag == features.SalvageTag {
+		if tag == adminwire.SalvageTag {
 			s.check(json.Unmarshal(value, &r))
 		}
 	})

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestCommandsOnASecureCluster(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestUserACLAndQuotaCommands(t *testing.T) {

@@ -17,13 +17,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/doctor/gather"
-	"ringlog/frontend/admin"
+	"ringlog/admin/doctor/gather"
+	"ringlog/admin/endpoint"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/crashexit"
 	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/goheap"
 	"ringlog/internal/base/logqueue"
-	"ringlog/internal/security"
 	"ringlog/server"
 )
 
@@ -145,7 +145,7 @@ func explainServe(err error, config server.Config) error {
 		f.hint = "keep the directory, whose logs may be the last copies\n" + lost.Remedy
 	case errors.Is(err, server.ErrMetadataDisk):
 		f.hint = "repair and mount that disk, and start the node again; if it is lost, mount an empty one in its place and run ringlog disk replace on it, which keeps the logs on the other disks"
-	case errors.Is(err, admin.ErrNotLoopback):
+	case errors.Is(err, endpoint.ErrNotLoopback):
 		f.code = exitUsage
 		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote with a secured ADMIN listener or on a trusted network"
 	case errors.Is(err, security.ErrPeerCertificate):

@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/admin/drill/devcluster"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // serveOnce runs the binary with arguments that must make it give up, and

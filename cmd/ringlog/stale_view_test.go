@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/rebalance"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/rebalance"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestChecksAfterAnIncompleteView(t *testing.T) {

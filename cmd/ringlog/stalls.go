@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/stalladmin"
+	"ringlog/admin/stalladmin"
 	"ringlog/internal/base/stalls"
 	"ringlog/perf"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/tier"
+	"ringlog/broker/tier"
 )
 
 const tierRequestTimeout = 30 * time.Second

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/tier"
-	"ringlog/internal/tier/objstore"
+	"ringlog/broker/tier"
+	"ringlog/broker/tier/objstore"
 	"ringlog/record"
 )
 

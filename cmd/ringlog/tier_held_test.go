@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/tier"
+	"ringlog/broker/tier"
 	"ringlog/record"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/bulk"
-	"ringlog/internal/admin/clusterstatus"
+	"ringlog/admin/clusterstatus"
+	"ringlog/internal/base/bulk"
 )
 
 // Commands that delete records say so if a hold keeps them in tiered storage. They ask before the change, which may

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/clusterstatus"
+	"ringlog/admin/clusterstatus"
 	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/base/units"
 )

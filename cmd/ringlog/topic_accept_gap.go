@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/gaps"
-	"ringlog/internal/base/features"
+	"ringlog/admin/gaps"
+	"ringlog/internal/adminwire"
 )
 
 // gapReport shows what `topic accept-gap` gives up.
@@ -19,12 +19,12 @@ type gapReport struct {
 	Partition   int32  `json:"partition"`
 	Executed    bool   `json:"executed"`
 	LostOffsets int64  `json:"lost_offsets"`
-	features.Gaps
+	adminwire.Gaps
 }
 
 func newTopicAcceptGap(app *application) *cobra.Command {
 	var (
-		request features.GapRequest
+		request adminwire.GapRequest
 		offsets string
 		wait    time.Duration
 		yes     bool
@@ -54,7 +54,7 @@ func newTopicAcceptGap(app *application) *cobra.Command {
 			return usageErrorf("--give-up-after %s must be positive", wait)
 		}
 		if request.Topic = arguments[0]; flags.Changed("offsets") {
-			if request.Within, err = features.ParseSpans(offsets); err != nil {
+			if request.Within, err = adminwire.ParseSpans(offsets); err != nil {
 				return usageErrorf("--offsets: %v", err)
 			}
 		}
@@ -63,7 +63,7 @@ func newTopicAcceptGap(app *application) *cobra.Command {
 	return command
 }
 
-func (app *application) acceptGap(ctx context.Context, client *kgo.Client, request features.GapRequest, wait time.Duration, yes bool) error {
+func (app *application) acceptGap(ctx context.Context, client *kgo.Client, request adminwire.GapRequest, wait time.Duration, yes bool) error {
 	if !yes && !request.DryRun {
 		preview := request
 		preview.DryRun = true
@@ -87,16 +87,16 @@ func (app *application) acceptGap(ctx context.Context, client *kgo.Client, reque
 	return app.printGaps(request, found)
 }
 
-func describeGaps(r features.GapRequest, found features.Gaps) string {
+func describeGaps(r adminwire.GapRequest, found adminwire.Gaps) string {
 	return fmt.Sprintf("%s of %s-%d: %s", count(int(found.Lost.Count()), "offset"), r.Topic, r.Partition, found.Lost)
 }
 
-func describeEffects(found features.Gaps) (text string) {
+func describeEffects(found adminwire.Gaps) (text string) {
 	if unusable := found.Unusable.String(); unusable != "" {
 		text = "\n" + unusable + "."
 	}
 	for _, a := range found.Aborted {
-		text += fmt.Sprintf("\nThe outcome of producer %d's transaction at offsets %s is unknown, so it counts as aborted.", a.ProducerID, features.Spans{a.Span})
+		text += fmt.Sprintf("\nThe outcome of producer %d's transaction at offsets %s is unknown, so it counts as aborted.", a.ProducerID, adminwire.Spans{a.Span})
 	}
 	for _, broker := range found.Refilling {
 		text += fmt.Sprintf("\nThe replica on broker %d is incomplete until it has copied the leader's log.", broker)
@@ -107,9 +107,9 @@ func describeEffects(found features.Gaps) (text string) {
 	return text
 }
 
-func (app *application) printGaps(r features.GapRequest, found features.Gaps) error {
+func (app *application) printGaps(r adminwire.GapRequest, found adminwire.Gaps) error {
 	if found.Lost == nil {
-		found.Lost = features.Spans{}
+		found.Lost = adminwire.Spans{}
 	}
 	report := gapReport{r.Topic, r.Partition, !r.DryRun && len(found.Lost) > 0, found.Lost.Count(), found}
 	return app.print(report, func() {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/retention"
+	"ringlog/admin/retention"
 )
 
 // topicAlteration is what one `topic alter` asks for.

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/bulk"
-	"ringlog/internal/admin/readable"
+	"ringlog/admin/readable"
+	"ringlog/internal/base/bulk"
 )
 
 // topicDescription is all that a broker tells of a topic.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/bulk"
-	"ringlog/internal/admin/groupadmin"
+	"ringlog/group/groupadmin"
+	"ringlog/internal/base/bulk"
 )
 
 // growth is what more partitions do to one topic.

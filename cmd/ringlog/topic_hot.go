@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/traffic"
+	"ringlog/admin/traffic"
 )
 
 func newTopicHot(app *application) *cobra.Command {

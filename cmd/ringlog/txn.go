@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/txnadmin"
+	"ringlog/admin/txnadmin"
 )
 
 func newTxn(app *application) *cobra.Command {

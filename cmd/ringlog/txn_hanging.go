@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/salvageadmin"
-	"ringlog/internal/admin/txnadmin"
+	"ringlog/admin/salvageadmin"
+	"ringlog/admin/txnadmin"
 )
 
 func newTxnHanging(app *application) *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/frontend/security"
 	"ringlog/internal/base/textfile"
-	"ringlog/internal/security"
 )
 
 const scramIterations = 4096

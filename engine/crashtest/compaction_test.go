@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // live is one life of the log: recover, look, go on until the script or the power ends, and end.

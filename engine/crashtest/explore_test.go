@@ -15,8 +15,8 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/internal/rule"
-	"ringlog/internal/testkit/testenv"
-	"ringlog/replica"
+	"ringlog/engine/replica"
+	"ringlog/test/kit/testenv"
 )
 
 var (

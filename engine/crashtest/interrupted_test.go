@@ -11,9 +11,9 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/engine/replica"
 	"ringlog/record"
-	"ringlog/replica"
+	"ringlog/test/kit/testenv"
 )
 
 // A busyLog receives a batch in every tick and rolls about once a second. Its cleaner is throttled, so that a pass over

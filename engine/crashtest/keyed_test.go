@@ -15,8 +15,8 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/internal/rule"
 	"ringlog/engine/readcache"
+	"ringlog/engine/replica"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // keyedLog is a compacted log through several lives, each of which ends by a power cut, a kill

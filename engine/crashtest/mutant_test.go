@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ringlog/engine/internal/rule"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // mutantSeedsMax is within how many seeds each broken rule must be noticed.

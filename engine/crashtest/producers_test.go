@@ -11,8 +11,8 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/replica"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // answer says that an append has its answer.

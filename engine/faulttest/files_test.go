@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // The guarantees of the matrix hold when each shard has one descriptor, so that most writes open their segment first.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write what was seen into the page instead of comparing")

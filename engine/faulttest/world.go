@@ -14,8 +14,8 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/replica"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 const (

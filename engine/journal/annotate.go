@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"ringlog/internal/layout"
+	"ringlog/internal/base/fieldmap"
 )
 
 // rowFieldNames are the fields of a row in the order in which they are read.
@@ -14,12 +14,12 @@ var rowFieldNames = []string{"log id", "generation", "previous end", "gap", "spa
 
 // Annotate names the fields of a frame that Parse or Skim returned, whose bytes begin data: header,
 // the batches of each entry, a row for each, padding.
-func Annotate(f *Frame, data []byte) []layout.Field {
+func Annotate(f *Frame, data []byte) []fieldmap.Field {
 	data = data[:f.Bytes()]
 	x := new(Header).take(data)
 	number := func(at int) string { return strconv.FormatUint(binary.LittleEndian.Uint64(data[at:]), 10) }
-	fields := []layout.Field{
-		{Name: "magic", At: 0, Bytes: atVersion, Value: layout.Text(data[:atVersion])},
+	fields := []fieldmap.Field{
+		{Name: "magic", At: 0, Bytes: atVersion, Value: fieldmap.Text(data[:atVersion])},
 		{Name: "version", At: atVersion, Bytes: 2, Value: strconv.Itoa(int(binary.LittleEndian.Uint16(data[atVersion:])))},
 		{Name: "zero", At: atVersion + 2, Bytes: 2},
 		{Name: "store id", At: atStore, Bytes: atRun - atStore},
@@ -37,7 +37,7 @@ func Annotate(f *Frame, data []byte) []layout.Field {
 	at := headerBytes
 	for i := range f.rows {
 		r := &f.rows[i]
-		fields = append(fields, layout.Field{Name: fmt.Sprintf("entry %d: batches", i), At: at, Bytes: len(r.data),
+		fields = append(fields, fieldmap.Field{Name: fmt.Sprintf("entry %d: batches", i), At: at, Bytes: len(r.data),
 			Value: fmt.Sprintf("offsets %d to %d, checksum %s", r.entry.FirstOffset, r.entry.LastOffset, holds(r.whole))})
 		at += len(r.data)
 	}
@@ -45,19 +45,19 @@ func Annotate(f *Frame, data []byte) []layout.Field {
 		fields, at = annotateTable(fields, data[:x.bytes()], at, len(f.rows))
 	}
 	if at < len(data) {
-		fields = append(fields, layout.Field{Name: "padding", At: at, Bytes: len(data) - at, Value: layout.Zeros(data[at:])})
+		fields = append(fields, fieldmap.Field{Name: "padding", At: at, Bytes: len(data) - at, Value: fieldmap.Zeros(data[at:])})
 	}
 	return fields
 }
 
 // annotateTable names the fields of each row; the table begins at position at and ends with data.
-func annotateTable(fields []layout.Field, data []byte, at, rows int) ([]layout.Field, int) {
+func annotateTable(fields []fieldmap.Field, data []byte, at, rows int) ([]fieldmap.Field, int) {
 	for i := range rows {
 		var e Entry
 		n := 0
 		c := rowCursor{rest: data[at:], visit: func(left int) {
 			end := len(data) - left
-			fields = append(fields, layout.Field{Name: fmt.Sprintf("entry %d: %s", i, rowFieldNames[n]), At: at, Bytes: end - at, Value: rowValue(n, data[at:end])})
+			fields = append(fields, fieldmap.Field{Name: fmt.Sprintf("entry %d: %s", i, rowFieldNames[n]), At: at, Bytes: end - at, Value: rowValue(n, data[at:end])})
 			at = end
 			n++
 		}}

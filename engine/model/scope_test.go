@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 const statesDefault = 1_500_000

@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"strconv"
 
-	"ringlog/internal/layout"
+	"ringlog/internal/base/fieldmap"
 )
 
 // trace collects the fields that a cursor reads.
 type trace struct {
-	fields []layout.Field
+	fields []fieldmap.Field
 	prefix string // of the element that is being read
 }
 
 // note names the bytes that were read last.
 func (c *cursor) note(name string, bytes int, value string) {
-	c.trace.fields = append(c.trace.fields, layout.Field{
+	c.trace.fields = append(c.trace.fields, fieldmap.Field{
 		Name: c.trace.prefix + name, At: storedHeaderBytes + c.at - bytes, Bytes: bytes, Value: value,
 	})
 }
@@ -37,14 +37,14 @@ func (c *cursor) element(of string, i int) {
 
 // Annotate names the fields of a stored file of any kind, as its decoder reads them; they end at
 // the first that cannot be read. The error is what the decoder says.
-func Annotate(file []byte) (kind Kind, fields []layout.Field, err error) {
+func Annotate(file []byte) (kind Kind, fields []fieldmap.Field, err error) {
 	if len(file) < storedHeaderBytes {
 		return kind, nil, &CorruptError{File: "stored file", Reason: fmt.Sprintf("%d bytes are less than a header", len(file))}
 	}
 	kind = Kind(file[:4])
 	length := binary.LittleEndian.Uint32(file[8:])
-	fields = []layout.Field{
-		{Name: "magic", At: 0, Bytes: 4, Value: layout.Text(file[:4]) + ", " + kind.String()},
+	fields = []fieldmap.Field{
+		{Name: "magic", At: 0, Bytes: 4, Value: fieldmap.Text(file[:4]) + ", " + kind.String()},
 		{Name: "version", At: 4, Bytes: 2, Value: strconv.Itoa(int(binary.LittleEndian.Uint16(file[4:])))},
 		{Name: "zero", At: 6, Bytes: 2},
 		{Name: "body length", At: 8, Bytes: 4, Value: strconv.FormatUint(uint64(length), 10)},
@@ -72,7 +72,7 @@ func Annotate(file []byte) (kind Kind, fields []layout.Field, err error) {
 		_, err = decodePlacement(&c)
 	}
 	if end := storedHeaderBytes + len(c.body); err == nil && end < len(file) {
-		t.fields = append(t.fields, layout.Field{Name: "padding", At: end, Bytes: len(file) - end, Value: layout.Zeros(file[end:])})
+		t.fields = append(t.fields, fieldmap.Field{Name: "padding", At: end, Bytes: len(file) - end, Value: fieldmap.Zeros(file[end:])})
 	}
 	return kind, t.fields, err
 }

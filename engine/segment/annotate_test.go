@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/layout"
+	"ringlog/internal/base/fieldmap"
 )
 
 // storedExamples is a file of each kind.
@@ -68,7 +68,7 @@ func TestAnnotationsSayWhatIsThere(t *testing.T) {
 	}
 }
 
-func valueOf(fields []layout.Field, name string) string {
+func valueOf(fields []fieldmap.Field, name string) string {
 	for _, f := range fields {
 		if f.Name == name {
 			return f.Value

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"ringlog/internal/layout"
+	"ringlog/internal/base/fieldmap"
 )
 
 // Errors of stored files.
@@ -234,7 +234,7 @@ func (c *cursor) int64(name string) int64 {
 func (c *cursor) millis(name string) int64 {
 	v := c.int64(name)
 	if c.trace != nil && c.err == nil {
-		c.trace.explain(layout.Millis(v))
+		c.trace.explain(fieldmap.Millis(v))
 	}
 	return v
 }

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync"
 
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 )
 
 // catalog is the stored list of logs. Changes that arrive during a commit form a group, which one of their callers commits next.

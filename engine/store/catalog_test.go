@@ -17,9 +17,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/storedir"
-	"ringlog/internal/testkit/loopfs"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/engine/storedir"
+	"ringlog/test/kit/loopfs"
+	"ringlog/test/kit/testenv"
 )
 
 // whileCommitting holds back the catalog until so many of the calls wait in one group, and returns their errors.

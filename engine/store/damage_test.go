@@ -11,9 +11,9 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/segment"
-	"ringlog/internal/storedir"
-	"ringlog/internal/testkit/loopfs"
+	"ringlog/engine/storedir"
 	"ringlog/record"
+	"ringlog/test/kit/loopfs"
 )
 
 func (l *Log) path(names ...string) string {

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"testing"
 
+	"ringlog/engine/storedir"
 	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/iolock"
-	"ringlog/internal/storedir"
 )
 
 func TestDroppedLockStaysHeld(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/segment"
-	"ringlog/internal/storedir"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/engine/storedir"
+	"ringlog/test/kit/testenv"
 )
 
 // writerVariable makes the test binary write to the store in a directory until it is killed.

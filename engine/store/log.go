@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"ringlog/engine"
-	"ringlog/internal/storedir"
-	"ringlog/replica"
+	"ringlog/engine/replica"
+	"ringlog/engine/storedir"
 )
 
 // exclusive is the whole weight of Log.gate.

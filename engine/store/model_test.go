@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // modelLog has a record for every offset, also for those below its start.

@@ -15,9 +15,9 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/engine/segment"
+	"ringlog/engine/storedir"
 	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/iolock"
-	"ringlog/internal/storedir"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
 	"ringlog/engine/readcache"
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 )
 
 // Options configures a [Store]. The zero value works, and each field may change from one [Open] to the next.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/testkit/loopfs"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/loopfs"
+	"ringlog/test/kit/testenv"
 )
 
 var cutSeed = flag.Uint64("seed", testenv.Seed(), "seed of the power cuts; 0 draws one")

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"ringlog/engine/segment"
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 )
 
 // segments returns the paths of the log's segment files in offset order.

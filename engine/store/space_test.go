@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/loopfs"
+	"ringlog/test/kit/loopfs"
 )
 
 // diskUsage sums the sizes of all files.

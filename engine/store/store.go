@@ -21,7 +21,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/engine/readcache"
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 )
 
 const (

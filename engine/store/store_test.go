@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine/storedir"
 	"ringlog/internal/base/iolock"
-	"ringlog/internal/storedir"
-	"ringlog/internal/testkit/loopfs"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/loopfs"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/engine"
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 	"ringlog/record"
 )
 

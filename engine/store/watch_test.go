@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 )
 
 // poll waits until done returns true.

@@ -7,18 +7,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
 // serveGapTag serves `ringlog topic accept-gap`.
 func serveGapTag(ctx context.Context, c *call, request, response *kmsg.Tags) {
 	request.Each(func(tag uint32, body []byte) {
-		if tag != features.GapTag {
+		if tag != adminwire.GapTag {
 			return
 		}
 		gaps, err := c.acceptGap(ctx, body)
-		r := features.GapResponse{Gaps: gaps}
+		r := adminwire.GapResponse{Gaps: gaps}
 		if err != nil {
 			r.ErrorCode, r.Error = c.failed(err), message(err)
 		}
@@ -28,18 +28,18 @@ func serveGapTag(ctx context.Context, c *call, request, response *kmsg.Tags) {
 	})
 }
 
-func (c *call) acceptGap(ctx context.Context, body []byte) (features.Gaps, error) {
-	var q features.GapRequest
+func (c *call) acceptGap(ctx context.Context, body []byte) (adminwire.Gaps, error) {
+	var q adminwire.GapRequest
 	if json.Unmarshal(body, &q) != nil {
-		return features.Gaps{}, fmt.Errorf("%w: malformed request to accept a gap", errInvalidRequest)
+		return adminwire.Gaps{}, fmt.Errorf("%w: malformed request to accept a gap", errInvalidRequest)
 	}
 	if err := c.access().Check(meta.OpDelete, meta.ACLTopic, q.Topic); err != nil {
-		return features.Gaps{}, err
+		return adminwire.Gaps{}, err
 	}
 	b := c.session.protocol.broker
 	topic, err := b.Topic([]byte(q.Topic))
 	if err != nil {
-		return features.Gaps{}, err
+		return adminwire.Gaps{}, err
 	}
 	return b.AcceptGap(ctx, topic, q)
 }

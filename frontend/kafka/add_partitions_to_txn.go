@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 )
 

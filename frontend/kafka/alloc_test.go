@@ -15,8 +15,8 @@ import (
 	"ringlog/engine"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // readyEngine answers appends at once and reads with one batch that is always

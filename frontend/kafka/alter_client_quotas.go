@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/gateway/mutation"
+	"ringlog/frontend/topicadmin"
 	"ringlog/meta"
 )
 
@@ -65,11 +65,11 @@ func (c *call) quotaResult(entry kmsg.AlterClientQuotasRequestEntry, err error) 
 }
 
 func entityOf(parts []kmsg.AlterClientQuotasRequestEntryEntity) (meta.QuotaEntity, error) {
-	var names []mutation.QuotaName
+	var names []topicadmin.QuotaName
 	for _, part := range parts {
-		names = append(names, mutation.QuotaName{Type: clip(part.Type), Name: part.Name})
+		names = append(names, topicadmin.QuotaName{Type: clip(part.Type), Name: part.Name})
 	}
-	return mutation.QuotaEntity(names)
+	return topicadmin.QuotaEntity(names)
 }
 
 func quotasOf(entry kmsg.AlterClientQuotasRequestEntry) ([]meta.Quota, error) {
@@ -77,9 +77,9 @@ func quotasOf(entry kmsg.AlterClientQuotasRequestEntry) ([]meta.Quota, error) {
 	if err != nil {
 		return nil, err
 	}
-	var changes []mutation.QuotaChange
+	var changes []topicadmin.QuotaChange
 	for _, op := range entry.Ops {
-		changes = append(changes, mutation.QuotaChange{Key: clip(op.Key), Value: op.Value, Remove: op.Remove})
+		changes = append(changes, topicadmin.QuotaChange{Key: clip(op.Key), Value: op.Value, Remove: op.Remove})
 	}
-	return mutation.Quotas(entity, changes...)
+	return topicadmin.Quotas(entity, changes...)
 }

@@ -12,8 +12,8 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // longName is a topic whose compact length takes two bytes.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -163,7 +163,7 @@ func (r *auditedRequest) addCommands(key int16, tags *kmsg.Tags, hasOwnContent b
 		names = append(names, r.Operation)
 	}
 	tags.Each(func(tag uint32, body []byte) {
-		if family := features.AuditName(kmsg.NameForKey(key), tag); family != "" {
+		if family := adminwire.AuditName(kmsg.NameForKey(key), tag); family != "" {
 			var command taggedCommand
 			_ = json.Unmarshal(body, &command) // the handler rejects a malformed command
 			names = append(names, command.name(tag, family))
@@ -177,13 +177,13 @@ func (r *auditedRequest) addCommands(key int16, tags *kmsg.Tags, hasOwnContent b
 func (c *taggedCommand) name(tag uint32, family string) string {
 	name, dryRun := family+" "+clip(c.Op), false
 	switch {
-	case tag == features.UnlistedLogsTag && c.Op == "accept-loss":
+	case tag == adminwire.UnlistedLogsTag && c.Op == "accept-loss":
 		name, dryRun = "cluster accept-loss", len(c.Loss.Accept) == 0
-	case tag == features.UnlistedLogsTag && c.Op == "adopt":
+	case tag == adminwire.UnlistedLogsTag && c.Op == "adopt":
 		dryRun = c.DryRun
-	case tag == features.GapTag:
+	case tag == adminwire.GapTag:
 		name, dryRun = family, c.DryRun
-	case tag == features.ResumeExpiryTag:
+	case tag == adminwire.ResumeExpiryTag:
 		name = family
 	}
 	if dryRun {
@@ -193,7 +193,7 @@ func (c *taggedCommand) name(tag uint32, family string) string {
 }
 
 func (r *auditedRequest) addCommandTargets(tag uint32, c *taggedCommand) {
-	if tag == features.GapTag {
+	if tag == adminwire.GapTag {
 		r.Add(c.Topic, fmt.Sprintf("%s-%d", clip(c.Topic), c.Partition))
 		return
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/broker/admission"
 	"ringlog/frontend"
-	"ringlog/internal/admission"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 )
 
 // errPanicked closes a connection whose request hit a fault of ours.

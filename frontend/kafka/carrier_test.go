@@ -20,7 +20,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
 	"ringlog/frontend"
-	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/gateway/mutation"
+	"ringlog/frontend/topicadmin"
 	"ringlog/meta"
 )
 
@@ -34,7 +34,7 @@ func deleteTopics(ctx context.Context, c *call, asked *kmsg.DeleteTopicsRequest,
 		topics = append(topics, topic)
 	}
 	respond := func(name *string, id meta.TopicID, err error) {
-		if errors.Is(err, mutation.ErrDeletionDisabled) && asked.Version < 3 {
+		if errors.Is(err, topicadmin.ErrDeletionDisabled) && asked.Version < 3 {
 			err = fmt.Errorf("%w: topic deletion is disabled", errInvalidRequest)
 		}
 		t := kmsg.NewDeleteTopicsResponseTopic()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/gateway/mutation"
+	"ringlog/frontend/topicadmin"
 	"ringlog/meta"
 )
 
@@ -25,7 +25,7 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		of := &components[i]
 		isExact := of.MatchType == kmsg.QuotasMatchTypeExact
 		switch {
-		case of.EntityType != mutation.QuotaOfUser && of.EntityType != mutation.QuotaOfClientID && of.EntityType != mutation.QuotaOfAddress:
+		case of.EntityType != topicadmin.QuotaOfUser && of.EntityType != topicadmin.QuotaOfClientID && of.EntityType != topicadmin.QuotaOfAddress:
 			return fmt.Errorf("%w: there are no quotas for a %q", errUnsupportedVersion, clip(of.EntityType))
 		case seen[of.EntityType]:
 			return fmt.Errorf("%w: the filter names %s twice", errInvalidRequest, of.EntityType)
@@ -36,7 +36,7 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		}
 		seen[of.EntityType] = true
 	}
-	if seen[mutation.QuotaOfAddress] && len(seen) > 1 {
+	if seen[topicadmin.QuotaOfAddress] && len(seen) > 1 {
 		return fmt.Errorf("%w: an ip filter cannot be combined with user or client-id", errInvalidRequest)
 	}
 	return nil
@@ -60,13 +60,13 @@ func matchQuotas(quotas []meta.Quota, filter *kmsg.DescribeClientQuotasRequest) 
 
 // matchEntity returns nil if the filter excludes the entity.
 func matchEntity(e meta.QuotaEntity, filter *kmsg.DescribeClientQuotasRequest) (parts []kmsg.DescribeClientQuotasResponseEntryEntity) {
-	fields := mutation.QuotaFields(&e)
+	fields := topicadmin.QuotaFields(&e)
 	for _, c := range filter.Components {
 		if name := *fields[c.EntityType]; name == "" || !nilOr(c.Match, name) || c.MatchType == kmsg.QuotasMatchTypeDefault && name != meta.QuotaDefault {
 			return nil
 		}
 	}
-	for _, kind := range []string{mutation.QuotaOfUser, mutation.QuotaOfClientID, mutation.QuotaOfAddress} {
+	for _, kind := range []string{topicadmin.QuotaOfUser, topicadmin.QuotaOfClientID, topicadmin.QuotaOfAddress} {
 		if name := fields[kind]; *name == meta.QuotaDefault {
 			parts = append(parts, kmsg.DescribeClientQuotasResponseEntryEntity{Type: kind})
 		} else if *name != "" {

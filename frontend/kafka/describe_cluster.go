@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // Endpoint types of KIP-919.
@@ -65,8 +65,8 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 // describeBacklog tells Ringlog's own tools how far this broker is behind its metadata, if at all.
 func describeBacklog(c *call, response *kmsg.Tags) {
 	current := c.session.protocol.broker.Backlog()
-	backlog := features.Backlog{Logs: current.Logs, Seconds: int(current.Busy.Seconds())}
-	if encoded, err := json.Marshal(backlog); err == nil && backlog != (features.Backlog{}) {
-		response.Set(features.BacklogTag, encoded)
+	backlog := adminwire.Backlog{Logs: current.Logs, Seconds: int(current.Busy.Seconds())}
+	if encoded, err := json.Marshal(backlog); err == nil && backlog != (adminwire.Backlog{}) {
+		response.Set(adminwire.BacklogTag, encoded)
 	}
 }

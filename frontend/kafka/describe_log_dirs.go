@@ -12,7 +12,7 @@ package kafka
 // all partitions, and what has no log here is left out.
 //
 // A disk is named by its entry in log.dirs, which kafka-reassign-partitions.sh --verify compares with the plan. Ringlog's own
-// tools, of any release, send features.DiskTag and get the subdirectory that holds the logs.
+// tools, of any release, send adminwire.DiskTag and get the subdirectory that holds the logs.
 //
 // An error is one of a directory, and of a whole disk it would say that all is lost. So a single log that is offline, failed
 // or damaged is shown after the disks, in the directory of its own files, with KAFKA_STORAGE_ERROR.
@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRequest, answer *kmsg.DescribeLogDirsResponse) {
@@ -52,9 +52,9 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 	for i := range disks {
 		dir, logs := describeLogDir(&disks[i])
 		asked.UnknownTags.Each(func(tag uint32, _ []byte) {
-			if tag == features.DiskTag {
+			if tag == adminwire.DiskTag {
 				dir.Dir = disks[i].Path
-				state := features.DescribeDisk(disks[i].Err, disks[i].Full)
+				state := adminwire.DescribeDisk(disks[i].Err, disks[i].Full)
 				state.Damage = disks[i].Damage
 				if disks[i].Err == nil {
 					state.ReservedBytes = &disks[i].ReservedBytes

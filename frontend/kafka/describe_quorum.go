@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -53,7 +53,7 @@ func describeQuorum(_ context.Context, c *call, asked *kmsg.DescribeQuorumReques
 		}
 	}
 	asked.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == features.RolesTag {
+		if tag == adminwire.RolesTag {
 			roles, _ := json.Marshal(quorum.Roles(image)) // plain data
 			answer.UnknownTags.Set(tag, roles)
 		}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/group/txn"
 	"ringlog/internal/base/overlap"
-	"ringlog/internal/txn"
 )
 
 func describeTransactions(ctx context.Context, c *call, asked *kmsg.DescribeTransactionsRequest, answer *kmsg.DescribeTransactionsResponse) {

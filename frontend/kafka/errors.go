@@ -8,17 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/broker"
+	"ringlog/broker/clientmetrics"
 	"ringlog/buffer"
 	"ringlog/frontend/kafka/fetchsession"
+	"ringlog/frontend/security"
+	"ringlog/frontend/topicadmin"
 	"ringlog/group"
-	"ringlog/internal/base/share"
-	"ringlog/internal/clientmetrics"
-	"ringlog/internal/gateway/mutation"
-	"ringlog/internal/salvage"
-	"ringlog/internal/security"
-	"ringlog/internal/txn"
+	"ringlog/group/share"
+	"ringlog/group/txn"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/salvage"
 )
 
 // Errors of this package that become codes.
@@ -188,7 +188,7 @@ var codes = []struct {
 	{broker.ErrNoRoomForOffsets, kerr.PolicyViolation},
 	// Metadata has no code for the quota, and producers give up on a topic that stays unknown.
 	{errCreationDelayed, kerr.LeaderNotAvailable},
-	{mutation.ErrDeletionDisabled, kerr.TopicDeletionDisabled},
+	{topicadmin.ErrDeletionDisabled, kerr.TopicDeletionDisabled},
 	{broker.ErrUnknownBroker, kerr.InvalidRequest},
 	{ErrKeyStoresUnconfirmed, kerr.BrokerNotAvailable},
 	{meta.ErrUnknownBroker, kerr.BrokerIDNotRegistered},
@@ -204,7 +204,7 @@ var codes = []struct {
 
 	{errUnsupportedVersion, kerr.UnsupportedVersion},
 	{errOtherBroker, kerr.RebootstrapRequired},
-	{mutation.ErrNoAuthorizer, kerr.SecurityDisabled},
+	{topicadmin.ErrNoAuthorizer, kerr.SecurityDisabled},
 	{errNoAuthentication, kerr.IllegalSaslState},
 	{security.ErrState, kerr.IllegalSaslState},
 	{security.ErrMechanism, kerr.UnsupportedSaslMechanism},

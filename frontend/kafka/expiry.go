@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // ExpiryResumer serves `ringlog cluster expiry resume`.
@@ -15,15 +15,15 @@ type ExpiryResumer interface {
 	ResumeExpiry(ctx context.Context, nowMillis int64) error
 }
 
-// serveResumeExpiry responds to features.ResumeExpiryTag in a request that may alter the cluster.
+// serveResumeExpiry responds to adminwire.ResumeExpiryTag in a request that may alter the cluster.
 func serveResumeExpiry(ctx context.Context, c *call, request, response *kmsg.Tags) {
 	resume := c.session.protocol.resumeExpiry
 	request.Each(func(tag uint32, body []byte) {
-		if tag != features.ResumeExpiryTag || resume == nil {
+		if tag != adminwire.ResumeExpiryTag || resume == nil {
 			return
 		}
-		var stated features.ResumeExpiry
-		var result features.ResumeExpiryResult
+		var stated adminwire.ResumeExpiry
+		var result adminwire.ResumeExpiryResult
 		err := json.Unmarshal(body, &stated)
 		if err == nil {
 			err = resume.ResumeExpiry(ctx, stated.NowMillis)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/brokertest"
-	"ringlog/internal/admission"
 )
 
 // A consumer that is closed in a hurry sends its last commits, and that it leaves, behind what it waits for, and hangs up. Its

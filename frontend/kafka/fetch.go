@@ -36,10 +36,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/broker/admission"
+	"ringlog/broker/clientmetrics"
 	"ringlog/frontend"
 	"ringlog/frontend/kafka/fetchsession"
-	"ringlog/internal/admission"
-	"ringlog/internal/clientmetrics"
 	"ringlog/record"
 )
 

@@ -12,14 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
-	"ringlog/internal/admission"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 const wideFetchWait = 500 * time.Millisecond

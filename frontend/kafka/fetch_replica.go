@@ -2,7 +2,7 @@ package kafka
 
 import (
 	"ringlog/broker"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

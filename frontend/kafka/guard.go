@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

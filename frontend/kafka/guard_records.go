@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"ringlog/broker"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/gateway/mutation"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
+	"ringlog/frontend/topicadmin"
 	"ringlog/meta"
 )
 
@@ -36,17 +36,17 @@ func guardDescribeTopicPartitions(g guard, q *kmsg.DescribeTopicPartitionsReques
 }
 
 // mutations returns the client for a change of topics. Versions before strictFrom are only muted (KIP-599).
-func (c *call) mutations(strictFrom int16) mutation.Client {
-	p, throttling := c.session.protocol, mutation.RejectAndMute
+func (c *call) mutations(strictFrom int16) topicadmin.Client {
+	p, throttling := c.session.protocol, topicadmin.RejectAndMute
 	if c.version < strictFrom {
-		throttling = mutation.Mute
+		throttling = topicadmin.Mute
 	}
-	return mutation.Client{Broker: p.broker, Security: c.access(), ID: c.clientID, Throttling: throttling, AutoCreation: p.autoCreateTopics, Deletion: p.deleteTopics}
+	return topicadmin.Client{Broker: p.broker, Security: c.access(), ID: c.clientID, Throttling: throttling, AutoCreation: p.autoCreateTopics, Deletion: p.deleteTopics}
 }
 
 // wellFormed converts the topics of a request. One that is malformed or repeated is rejected once, with the denial if
 // the client may not apply op to it.
-func wellFormed[E, S any](client mutation.Client, op meta.Operation, entries []E, nameOf func(*E) string, convert func(*E) (S, error), reject func(string, error)) (specs []S) {
+func wellFormed[E, S any](client topicadmin.Client, op meta.Operation, entries []E, nameOf func(*E) string, convert func(*E) (S, error), reject func(string, error)) (specs []S) {
 	repeated := map[*E]bool{}
 	for _, entry := range merged(entries, nameOf, func(first, _ *E) { repeated[first] = true }) {
 		spec, err := convert(entry)

@@ -15,8 +15,8 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // hostileBytesMax is what a request of some hundred bytes may make the broker allocate

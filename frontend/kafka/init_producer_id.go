@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 )
 
 func initProducerID(ctx context.Context, c *call, asked *kmsg.InitProducerIDRequest, answer *kmsg.InitProducerIDResponse) {

@@ -11,7 +11,7 @@ import (
 	"errors"
 	"slices"
 
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

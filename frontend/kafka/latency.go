@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ringlog/internal/clientmetrics"
+	"ringlog/broker/clientmetrics"
 )
 
 // Latencies are counted in classes, two to each doubling: a percentile is known to within a third, and the 45

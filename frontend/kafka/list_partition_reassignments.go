@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // servesStatus reports whether Options.StatusOnly leaves an API available.
@@ -21,7 +21,7 @@ func servesStatus(key kmsg.Key) bool {
 func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.ListPartitionReassignmentsRequest, response *kmsg.ListPartitionReassignmentsResponse) {
 	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, false)
 	request.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if health := c.session.protocol.health; tag == features.HealthTag && health != nil {
+		if health := c.session.protocol.health; tag == adminwire.HealthTag && health != nil {
 			if encoded, err := health.MarshalJSON(); err == nil {
 				response.UnknownTags.Set(tag, encoded)
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/group"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 )
 
 // transactionPatternBytesMax bounds the expression.

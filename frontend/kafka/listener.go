@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"ringlog/frontend"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/broker"
-	"ringlog/internal/admission"
+	"ringlog/broker/admission"
 )
 
 // lender owns the memory of a reply's cuts, and can do without it while the reply waits.

@@ -3,7 +3,7 @@ package kafka
 import (
 	"time"
 
-	"ringlog/internal/admission"
+	"ringlog/broker/admission"
 	"ringlog/internal/base/limits"
 )
 

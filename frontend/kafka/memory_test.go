@@ -15,12 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
-	"ringlog/internal/admission"
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // awaitLine waits until so many requests are in line.

@@ -29,9 +29,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
-	"ringlog/internal/gateway/mutation"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
+	"ringlog/frontend/topicadmin"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -65,7 +65,7 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 		answer.AuthorizedOperations = clusterOperations
 	}
 	m := metadataAnswer{call: c, asked: asked, image: image}
-	asked.UnknownTags.Each(func(tag uint32, _ []byte) { m.withReplication = m.withReplication || tag == features.DisputeTag })
+	asked.UnknownTags.Each(func(tag uint32, _ []byte) { m.withReplication = m.withReplication || tag == adminwire.DisputeTag })
 	if asked.Topics == nil || asked.Version == 0 && len(asked.Topics) == 0 {
 		answer.Topics = make([]kmsg.MetadataResponseTopic, 0, image.TopicCount())
 		for topic := range image.Topics() {
@@ -122,7 +122,7 @@ type metadataAnswer struct {
 	call  *call
 	asked *kmsg.MetadataRequest
 	image *meta.Image
-	// withReplication says that the request has features.DisputeTag.
+	// withReplication says that the request has adminwire.DisputeTag.
 	withReplication bool
 }
 
@@ -153,7 +153,7 @@ func (m *metadataAnswer) maybeCreate(name string) error {
 		return broker.ErrUnknownTopic
 	}
 	client := m.call.mutations(0)
-	client.Throttling = mutation.Reject // muting would stall the client's other topics
+	client.Throttling = topicadmin.Reject // muting would stall the client's other topics
 	err := client.AutoCreate(name)
 	if errors.Is(err, security.ErrQuota) || err == nil && client.Security.HasQuota(security.MutationRate, client.ID) {
 		return errCreationDelayed // also once it has started, since librdkafka accepts an unknown topic only at first
@@ -190,19 +190,19 @@ func (m *metadataAnswer) describe(topic *meta.Topic) kmsg.MetadataResponseTopic 
 	return t
 }
 
-// describeReplication responds to features.DisputeTag.
+// describeReplication responds to adminwire.DisputeTag.
 func describeReplication(from *meta.Partition, to *kmsg.Tags) {
-	var disputes []features.Dispute
+	var disputes []adminwire.Dispute
 	for _, d := range from.Disputes {
 		if d.Committed() {
-			disputes = append(disputes, features.Dispute{Broker: d.Broker, From: d.From, To: d.To - 1})
+			disputes = append(disputes, adminwire.Dispute{Broker: d.Broker, From: d.From, To: d.To - 1})
 		}
 	}
 	if encoded, err := json.Marshal(disputes); err == nil && disputes != nil {
-		to.Set(features.DisputeTag, encoded)
+		to.Set(adminwire.DisputeTag, encoded)
 	}
-	if encoded, err := json.Marshal(features.Replication{BelowMinISR: len(from.ISR) < int(from.MinISR), Established: len(from.Established())}); err == nil {
-		to.Set(features.ReplicationTag, encoded)
+	if encoded, err := json.Marshal(adminwire.Replication{BelowMinISR: len(from.ISR) < int(from.MinISR), Established: len(from.Established())}); err == nil {
+		to.Set(adminwire.ReplicationTag, encoded)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // Mirrors serves the requests of `ringlog mirror`.
@@ -14,12 +14,12 @@ type Mirrors interface {
 	Serve(ctx context.Context, request []byte, mayChange bool) []byte
 }
 
-// serveMirrorTag responds to features.MirrorTag. The API that carries it has been authorized: UpdateFeatures, which
+// serveMirrorTag responds to adminwire.MirrorTag. The API that carries it has been authorized: UpdateFeatures, which
 // needs Alter on the cluster, may change mirrors, and ListPartitionReassignments, which needs Describe, may not.
 func serveMirrorTag(ctx context.Context, c *call, request, response *kmsg.Tags, mayChange bool) {
 	mirrors := c.session.protocol.mirrors
 	request.Each(func(tag uint32, body []byte) {
-		if tag == features.MirrorTag && mirrors != nil {
+		if tag == adminwire.MirrorTag && mirrors != nil {
 			response.Set(tag, mirrors.Serve(ctx, body, mayChange))
 		}
 	})

@@ -27,7 +27,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
-	"ringlog/internal/base/queuetag"
+	"ringlog/group/queuetag"
 	"ringlog/meta"
 )
 

@@ -23,8 +23,8 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
 	"ringlog/frontend"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/testenv"
 )
 
 // waitedConn tells its test when a reply came, and allocates nothing.

@@ -34,11 +34,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/broker/clientmetrics"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/group/txn"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/clientmetrics"
-	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )

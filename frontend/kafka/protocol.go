@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/admission"
 	"ringlog/frontend"
-	"ringlog/internal/admission"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stripe"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/broker/clientmetrics"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/clientmetrics"
 )
 
 // replyBytesPooledMax is the largest encode buffer that is kept for reuse: a

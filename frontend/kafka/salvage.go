@@ -1,6 +1,6 @@
 package kafka
 
-// The requests of `ringlog salvage` travel in features.SalvageTag of an empty DescribeProducers or DeleteRecords request.
+// The requests of `ringlog salvage` travel in adminwire.SalvageTag of an empty DescribeProducers or DeleteRecords request.
 // The rules of those APIs check nothing in an empty request, so all authorization is here:
 //
 //	list                         shows the topics with Describe
@@ -23,10 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/base/features"
-	"ringlog/internal/salvage"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/salvage"
 )
 
 // salvagePageBytes bounds one read, except for its first batch.
@@ -35,7 +35,7 @@ const salvagePageBytes = 1 << 20
 // salvageResponseBytes is what the response to a salvage request may hold: the page as read, as joined and as encoded.
 func salvageResponseBytes(request *kmsg.Tags) (bytes int64) {
 	request.Each(func(tag uint32, _ []byte) {
-		if tag == features.SalvageTag {
+		if tag == adminwire.SalvageTag {
 			bytes = 3 * salvagePageBytes
 		}
 	})
@@ -44,12 +44,12 @@ func salvageResponseBytes(request *kmsg.Tags) (bytes int64) {
 
 func serveSalvageTag(c *call, request, response *kmsg.Tags, mayChange bool) {
 	request.Each(func(tag uint32, body []byte) {
-		if tag != features.SalvageTag {
+		if tag != adminwire.SalvageTag {
 			return
 		}
 		var (
-			q       features.SalvageRequest
-			r       features.SalvageResponse
+			q       adminwire.SalvageRequest
+			r       adminwire.SalvageResponse
 			batches []byte
 		)
 		err := json.Unmarshal(body, &q)
@@ -59,9 +59,9 @@ func serveSalvageTag(c *call, request, response *kmsg.Tags, mayChange bool) {
 			batches, err = c.serveSalvage(q, &r)
 		}
 		if err != nil {
-			r = features.SalvageResponse{ErrorCode: c.failed(err), Error: message(err)}
+			r = adminwire.SalvageResponse{ErrorCode: c.failed(err), Error: message(err)}
 		} else if len(batches) > 0 {
-			response.Set(features.SalvageBatchesTag, batches)
+			response.Set(adminwire.SalvageBatchesTag, batches)
 		}
 		if encoded, err := json.Marshal(r); err == nil {
 			response.Set(tag, encoded)
@@ -69,10 +69,10 @@ func serveSalvageTag(c *call, request, response *kmsg.Tags, mayChange bool) {
 	})
 }
 
-func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageResponse) (batches []byte, err error) {
+func (c *call) serveSalvage(q adminwire.SalvageRequest, r *adminwire.SalvageResponse) (batches []byte, err error) {
 	b, s := c.session.protocol.broker, c.access()
 	report, image := b.Salvage(), b.Image()
-	if q.Op == features.SalvageList {
+	if q.Op == adminwire.SalvageList {
 		r.SalvageListing = report.Listing(b.NodeID(), image).Visible(func(topic string) bool { return s.Allows(meta.OpDescribe, meta.ACLTopic, topic) },
 			s.Allows(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName))
 		return nil, nil
@@ -90,22 +90,22 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 		return s.Check(op, meta.ACLTopic, topic.Name)
 	}
 	switch q.Op {
-	case features.SalvageRead:
+	case adminwire.SalvageRead:
 		if err = check(meta.OpRead); err == nil {
 			batches, err = c.readSalvage(q, &r.Page)
 		}
 		if err == nil && topic != nil {
 			err = cmp.Or(b.AwaitCopySources(c.session.ctx, topic, entry.Partition, [][]byte{batches}), check(meta.OpRead))
 		}
-	case features.SalvageCheckReplay:
+	case adminwire.SalvageCheckReplay:
 		if err = cmp.Or(check(meta.OpRead), check(meta.OpWrite)); err == nil {
 			r.Target, err = c.replayTarget(topic, q.To)
 		}
-	case features.SalvageMarkReplayed:
+	case adminwire.SalvageMarkReplayed:
 		if err = cmp.Or(check(meta.OpRead), check(meta.OpWrite)); err == nil {
 			err = b.MarkSalvageReplayed(q.ID, administers || s.Allows(meta.OpDelete, meta.ACLTopic, topic.Name))
 		}
-	case features.SalvageDrop:
+	case adminwire.SalvageDrop:
 		if err = check(meta.OpDelete); err == nil {
 			err = b.DropSalvage(q.ID)
 		}
@@ -114,7 +114,7 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 	}
 	if err == nil && q.Op.Changes() {
 		detail := fmt.Sprintf("%s salvage entry %s", q.Op, entry.ID)
-		if !strings.HasPrefix(entry.ID, features.UnlistedLogPrefix) {
+		if !strings.HasPrefix(entry.ID, adminwire.UnlistedLogPrefix) {
 			detail += fmt.Sprintf(" of %s-%d, offsets %d..%d", entry.Topic, entry.Partition, entry.From, entry.To-1)
 		}
 		s.AuditSalvage(detail)
@@ -122,7 +122,7 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 	return batches, err
 }
 
-func (c *call) readSalvage(q features.SalvageRequest, described *features.SalvagePage) ([]byte, error) {
+func (c *call) readSalvage(q adminwire.SalvageRequest, described *adminwire.SalvagePage) ([]byte, error) {
 	s := c.access()
 	page, err := c.session.protocol.broker.ReadSalvage(q.ID, q.Offset, s.FetchBytesMax(c.clientID, salvagePageBytes))
 	if err != nil {
@@ -136,7 +136,7 @@ func (c *call) readSalvage(q features.SalvageRequest, described *features.Salvag
 }
 
 // replayTarget describes the topic named to, or else the entry's own, which is nil if the metadata lacks it.
-func (c *call) replayTarget(original *broker.Topic, to string) (none features.SalvageTarget, err error) {
+func (c *call) replayTarget(original *broker.Topic, to string) (none adminwire.SalvageTarget, err error) {
 	topic := original
 	if to != "" {
 		if err := c.access().Check(meta.OpWrite, meta.ACLTopic, to); err != nil {
@@ -153,7 +153,7 @@ func (c *call) replayTarget(original *broker.Topic, to string) (none features.Sa
 		return none, fmt.Errorf("%w: cannot replay into %s", broker.ErrInternalTopic, topic.Name)
 	}
 	config := &topic.Config
-	target := features.SalvageTarget{Topic: topic.Name, TopicID: topic.ID, Partitions: int32(len(topic.Partitions)), BatchBytesMax: int(config.MessageBytesMax),
+	target := adminwire.SalvageTarget{Topic: topic.Name, TopicID: topic.ID, Partitions: int32(len(topic.Partitions)), BatchBytesMax: int(config.MessageBytesMax),
 		Original: original != nil && original.ID == topic.ID, Compacted: config.Compact, AppendTime: config.LogAppendTime}
 	if config.Delete && config.RetentionByRecord {
 		target.RecordAgeMaxMillis = max(config.RetentionMillis, 0)

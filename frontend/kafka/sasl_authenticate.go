@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 )
 
 // allowedBeforeAuthentication reports whether an API is part of connection setup.

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/broker/clientmetrics"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/clientmetrics"
-	"ringlog/internal/security"
 )
 
 // Bounds on what a body may cost; see the package comment.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/queuetag"
+	"ringlog/group/queuetag"
 	"ringlog/meta"
 )
 

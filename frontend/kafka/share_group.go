@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/frontend/security"
 	"ringlog/group"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/group/queuetag"
 	"ringlog/internal/base/overlap"
-	"ringlog/internal/base/queuetag"
 	"ringlog/meta"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
-	"ringlog/internal/base/queuetag"
-	"ringlog/internal/base/share"
+	"ringlog/group/queuetag"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

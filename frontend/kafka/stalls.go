@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/stalls"
 	"ringlog/meta"
 )
@@ -14,7 +14,7 @@ import (
 func serveStallsTag(c *call, request, response *kmsg.Tags) {
 	request.Each(func(tag uint32, body []byte) {
 		var q stalls.Query
-		if tag != features.StallsTag || json.Unmarshal(body, &q) != nil {
+		if tag != adminwire.StallsTag || json.Unmarshal(body, &q) != nil {
 			return
 		}
 		report := c.session.protocol.broker.Stalls().Report(q).Visible(func(topic string) bool {
@@ -29,7 +29,7 @@ func serveStallsTag(c *call, request, response *kmsg.Tags) {
 // serveResourcesTag serves the verdict of `ringlog perf run`, with the same authorization.
 func serveResourcesTag(c *call, request, response *kmsg.Tags) {
 	request.Each(func(tag uint32, _ []byte) {
-		if tag != features.ResourcesTag {
+		if tag != adminwire.ResourcesTag {
 			return
 		}
 		if encoded, err := json.Marshal(c.session.protocol.broker.Resources()); err == nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/frontend/security"
 	"ringlog/group"
-	"ringlog/internal/base/streams"
-	"ringlog/internal/security"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 

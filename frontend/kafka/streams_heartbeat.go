@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/frontend/topicadmin"
 	"ringlog/group"
-	"ringlog/internal/base/streams"
-	"ringlog/internal/gateway/mutation"
+	"ringlog/group/streams"
 	"ringlog/meta"
 )
 
@@ -91,7 +91,7 @@ func (c *call) createInternalTopics(ctx context.Context, topics []streams.TopicI
 		return spec
 	})
 	client := c.mutations(0)
-	client.Throttling = mutation.Reject // a muted connection would cost the member its session
+	client.Throttling = topicadmin.Reject // a muted connection would cost the member its session
 	for _, created := range client.Create(ctx, false, specs...) {
 		if created.Err != nil && !errors.Is(created.Err, meta.ErrTopicExists) {
 			return fmt.Sprintf("; cannot create %s: %.1000s", created.Name, message(created.Err))

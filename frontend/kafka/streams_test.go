@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -24,7 +24,7 @@ func TestStreamsGroupsNeedTheirFeatureAndProtocol(t *testing.T) {
 			}
 		}
 		expect(true)
-		s.updateFeatures(2, false, upgradeTo(features.Level, meta.FeatureStreamsGroups.Level()))
+		s.updateFeatures(2, false, upgradeTo(adminwire.Level, meta.FeatureStreamsGroups.Level()))
 		expect(disabled)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/group"
-	"ringlog/internal/base/streams"
+	"ringlog/group/streams"
 )
 
 // convertList keeps the difference between a null list and an empty one.

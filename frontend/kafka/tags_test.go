@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker/brokertest"
-	"ringlog/internal/base/features"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -24,26 +24,26 @@ type releasedTag struct {
 
 // releasedTags is what admin tools, ACLs and audit filters rely on.
 var releasedTags = []releasedTag{
-	{features.VersionTag, 0x524c, kmsg.DescribeCluster, "none", ""},
-	{features.StandaloneTag, 0x524d, kmsg.DescribeCluster, "none", ""},
-	{features.BacklogTag, 0x5270, kmsg.DescribeCluster, "none", ""},
-	{features.DisputeTag, 0x524d, kmsg.Metadata, "Describe on Topic", ""},
-	{features.ReplicationTag, 0x5281, kmsg.Metadata, "Describe on Topic", ""},
-	{features.DiskTag, 0x5264, kmsg.DescribeLogDirs, "Describe on Cluster", ""},
-	{features.RolesTag, 0x5270, kmsg.DescribeQuorum, "Describe on Cluster", ""},
-	{features.HealthTag, 0x5280, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
-	{features.StallsTag, 0x5390, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
-	{features.ResourcesTag, 0x5391, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
-	{features.MirrorTag, 0x5260, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
-	{features.ClientsTag, 0x53c0, kmsg.ListConfigResources, "DescribeConfigs on Cluster", ""},
-	{features.MirrorTag, 0x5260, kmsg.UpdateFeatures, "Alter on Cluster", "mirror"},
-	{features.UnlistedLogsTag, 0x52a0, kmsg.UpdateFeatures, "Alter on Cluster", "cluster logs"},
-	{features.ResumeExpiryTag, 0x52c0, kmsg.UpdateFeatures, "Alter on Cluster", "cluster expiry resume"},
-	{features.OnlyHangingTag, 0x5380, kmsg.WriteTxnMarkers, "Alter on Cluster", ""},
-	{features.GapTag, 0x5370, kmsg.DeleteRecords, "Delete on Topic", "topic accept-gap"},
-	{features.SalvageTag, 0x5360, kmsg.DeleteRecords, "by operation", "salvage"},
-	{features.SalvageTag, 0x5360, kmsg.DescribeProducers, "by operation", "salvage"},
-	{features.SalvageBatchesTag, 0x5361, kmsg.DescribeProducers, "by operation", ""},
+	{adminwire.VersionTag, 0x524c, kmsg.DescribeCluster, "none", ""},
+	{adminwire.StandaloneTag, 0x524d, kmsg.DescribeCluster, "none", ""},
+	{adminwire.BacklogTag, 0x5270, kmsg.DescribeCluster, "none", ""},
+	{adminwire.DisputeTag, 0x524d, kmsg.Metadata, "Describe on Topic", ""},
+	{adminwire.ReplicationTag, 0x5281, kmsg.Metadata, "Describe on Topic", ""},
+	{adminwire.DiskTag, 0x5264, kmsg.DescribeLogDirs, "Describe on Cluster", ""},
+	{adminwire.RolesTag, 0x5270, kmsg.DescribeQuorum, "Describe on Cluster", ""},
+	{adminwire.HealthTag, 0x5280, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
+	{adminwire.StallsTag, 0x5390, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
+	{adminwire.ResourcesTag, 0x5391, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
+	{adminwire.MirrorTag, 0x5260, kmsg.ListPartitionReassignments, "Describe on Cluster", ""},
+	{adminwire.ClientsTag, 0x53c0, kmsg.ListConfigResources, "DescribeConfigs on Cluster", ""},
+	{adminwire.MirrorTag, 0x5260, kmsg.UpdateFeatures, "Alter on Cluster", "mirror"},
+	{adminwire.UnlistedLogsTag, 0x52a0, kmsg.UpdateFeatures, "Alter on Cluster", "cluster logs"},
+	{adminwire.ResumeExpiryTag, 0x52c0, kmsg.UpdateFeatures, "Alter on Cluster", "cluster expiry resume"},
+	{adminwire.OnlyHangingTag, 0x5380, kmsg.WriteTxnMarkers, "Alter on Cluster", ""},
+	{adminwire.GapTag, 0x5370, kmsg.DeleteRecords, "Delete on Topic", "topic accept-gap"},
+	{adminwire.SalvageTag, 0x5360, kmsg.DeleteRecords, "by operation", "salvage"},
+	{adminwire.SalvageTag, 0x5360, kmsg.DescribeProducers, "by operation", "salvage"},
+	{adminwire.SalvageBatchesTag, 0x5361, kmsg.DescribeProducers, "by operation", ""},
 }
 
 func requestWithTag(key kmsg.Key, tag uint32) kmsg.Request {
@@ -60,7 +60,7 @@ func TestPrivateTagNumbersAndAuditNames(t *testing.T) {
 		for _, other := range releasedTags { // in a request that does not carry it, a tag names nothing
 			want := other.key.Name()
 			if at := slices.IndexFunc(releasedTags, func(r releasedTag) bool { return r.key == other.key && r.tag == row.tag && r.audit != "" }); at >= 0 {
-				if want = releasedTags[at].audit; row.tag != features.GapTag && row.tag != features.ResumeExpiryTag {
+				if want = releasedTags[at].audit; row.tag != adminwire.GapTag && row.tag != adminwire.ResumeExpiryTag {
 					want += " op"
 				}
 			}
@@ -100,7 +100,7 @@ func TestPrivateTagPermissions(t *testing.T) {
 		}
 		c := &call{session: &session{protocol: protocol, security: s}, api: &api{key: row.key}, body: request}
 		rules[row.key](guard{c, s, func() { reached = !namesTopic || len(metadata.Topics) > 0 }}, request.ResponseKind())
-		if reached && row.tag == features.GapTag {
+		if reached && row.tag == adminwire.GapTag {
 			_, err := c.acceptGap(t.Context(), []byte(`{"topic":"orders"}`))
 			return !errors.Is(err, security.ErrTopicDenied)
 		}
@@ -123,13 +123,13 @@ func TestPrivateTagPermissions(t *testing.T) {
 	}
 }
 
-// The tests above check the code against releasedTags, and so against features.Tags.
+// The tests above check the code against releasedTags, and so against adminwire.Tags.
 func TestPrivateTagTableIsAsReleased(t *testing.T) {
-	var want []features.TagUse
+	var want []adminwire.TagUse
 	for _, row := range releasedTags {
-		want = append(want, features.TagUse{Tag: row.number, Request: row.key.Name(), Permission: row.permission, Audit: row.audit})
+		want = append(want, adminwire.TagUse{Tag: row.number, Request: row.key.Name(), Permission: row.permission, Audit: row.audit})
 	}
-	if !slices.Equal(features.Tags, want) {
-		t.Errorf("features.Tags is\n%v, want\n%v", features.Tags, want)
+	if !slices.Equal(adminwire.Tags, want) {
+		t.Errorf("features.Tags is\n%v, want\n%v", adminwire.Tags, want)
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/clientmetrics"
+	"ringlog/broker/clientmetrics"
+	"ringlog/internal/adminwire"
 	"ringlog/record"
 )
 
@@ -80,7 +80,7 @@ const clientsListingBytes = 2 << 10
 
 func clientsFilter(request *kmsg.ListConfigResourcesRequest) (filter string, tagged bool) {
 	request.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == features.ClientsTag {
+		if tag == adminwire.ClientsTag {
 			filter, tagged = string(value), true
 		}
 	})
@@ -99,7 +99,7 @@ func serveClientsTag(ctx context.Context, c *call, request *kmsg.ListConfigResou
 		return // the connection is gone
 	}
 	if encoded, err := json.Marshal(p.broker.ListClients(filter)); err == nil {
-		response.Set(features.ClientsTag, encoded)
+		response.Set(adminwire.ClientsTag, encoded)
 	}
 }
 

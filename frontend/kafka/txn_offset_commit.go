@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/group"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // UnlistedLogs serves the requests of `ringlog cluster logs`.
@@ -14,10 +14,10 @@ type UnlistedLogs interface {
 	Serve(ctx context.Context, request []byte) []byte
 }
 
-// serveUnlistedLogsTag responds to features.UnlistedLogsTag. UpdateFeatures has been authorized: it needs Alter on the cluster.
+// serveUnlistedLogsTag responds to adminwire.UnlistedLogsTag. UpdateFeatures has been authorized: it needs Alter on the cluster.
 func serveUnlistedLogsTag(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRequest, response *kmsg.Tags) {
 	request.UnknownTags.Each(func(tag uint32, body []byte) {
-		if logs := c.session.protocol.unlistedLogs; tag == features.UnlistedLogsTag && logs != nil && !request.ValidateOnly {
+		if logs := c.session.protocol.unlistedLogs; tag == adminwire.UnlistedLogsTag && logs != nil && !request.ValidateOnly {
 			response.Set(tag, logs.Serve(ctx, body))
 		}
 	})

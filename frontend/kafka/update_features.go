@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -41,11 +41,11 @@ func (c *call) updateFeatures(ctx context.Context, request *kmsg.UpdateFeaturesR
 	var level *meta.FeatureLevel
 	for _, update := range request.FeatureUpdates {
 		switch fixed, known := fixedFeatures[update.Feature]; {
-		case update.Feature == features.Level && level != nil:
-			return fmt.Errorf("%w: feature %s is named twice", errInvalidRequest, features.Level)
-		case update.Feature == features.Level && !isUpgrade(request.Version, update) && meta.FeatureLevel(update.MaxVersionLevel) > c.session.protocol.broker.Image().Level():
+		case update.Feature == adminwire.Level && level != nil:
+			return fmt.Errorf("%w: feature %s is named twice", errInvalidRequest, adminwire.Level)
+		case update.Feature == adminwire.Level && !isUpgrade(request.Version, update) && meta.FeatureLevel(update.MaxVersionLevel) > c.session.protocol.broker.Image().Level():
 			return fmt.Errorf("%w to %d: only an upgrade raises it, and this request is not one", meta.ErrCannotFinalize, update.MaxVersionLevel)
-		case update.Feature == features.Level:
+		case update.Feature == adminwire.Level:
 			level = new(meta.FeatureLevel(update.MaxVersionLevel))
 		case !known:
 			return fmt.Errorf("%w: unknown feature %q", meta.ErrCannotFinalize, clip(update.Feature))
@@ -63,18 +63,18 @@ func isUpgrade(version int16, update kmsg.UpdateFeaturesRequestFeatureUpdate) bo
 	if version == 0 {
 		return !update.AllowDowngrade
 	}
-	return update.UpgradeType == features.Upgrade
+	return update.UpgradeType == adminwire.Upgrade
 }
 
-// describeVersion responds to features.VersionTag in a DescribeCluster request.
+// describeVersion responds to adminwire.VersionTag in a DescribeCluster request.
 func describeVersion(c *call, request, response *kmsg.Tags) {
 	request.Each(func(tag uint32, _ []byte) {
-		if tag != features.VersionTag {
+		if tag != adminwire.VersionTag {
 			return
 		}
 		response.Set(tag, []byte(c.session.protocol.broker.Version()))
 		if !c.session.protocol.broker.Image().Clustered() {
-			response.Set(features.StandaloneTag, nil)
+			response.Set(adminwire.StandaloneTag, nil)
 		}
 		describeBacklog(c, response)
 	})
@@ -84,7 +84,7 @@ func describeVersion(c *call, request, response *kmsg.Tags) {
 func nameLevel(c *call, response *kmsg.ApiVersionsResponse) {
 	level := int16(c.session.protocol.broker.Image().Level())
 	response.SupportedFeatures = append(response.SupportedFeatures,
-		kmsg.ApiVersionsResponseSupportedFeature{Name: features.Level, MinVersion: int16(meta.LevelInitial), MaxVersion: int16(meta.LevelMax)})
+		kmsg.ApiVersionsResponseSupportedFeature{Name: adminwire.Level, MinVersion: int16(meta.LevelInitial), MaxVersion: int16(meta.LevelMax)})
 	response.FinalizedFeatures = append(response.FinalizedFeatures,
-		kmsg.ApiVersionsResponseFinalizedFeature{Name: features.Level, MinVersionLevel: level, MaxVersionLevel: level})
+		kmsg.ApiVersionsResponseFinalizedFeature{Name: adminwire.Level, MinVersionLevel: level, MaxVersionLevel: level})
 }

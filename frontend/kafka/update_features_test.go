@@ -7,14 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
 type featureUpdate = kmsg.UpdateFeaturesRequestFeatureUpdate
 
 func upgradeTo(feature string, level meta.FeatureLevel) featureUpdate {
-	return featureUpdate{Feature: feature, MaxVersionLevel: int16(level), UpgradeType: features.Upgrade}
+	return featureUpdate{Feature: feature, MaxVersionLevel: int16(level), UpgradeType: adminwire.Upgrade}
 }
 
 func (s *scene) updateFeatures(version int16, validateOnly bool, updates ...featureUpdate) (code int16, message string) {
@@ -27,8 +27,8 @@ func (s *scene) updateFeatures(version int16, validateOnly bool, updates ...feat
 
 func TestOnlyAValidUpgradeRaisesTheFeatureLevel(t *testing.T) {
 	s := newScene(t, Options{})
-	raise := upgradeTo(features.Level, meta.LevelMax)
-	downgrade := featureUpdate{Feature: features.Level, MaxVersionLevel: int16(meta.LevelMax), AllowDowngrade: true, UpgradeType: 2}
+	raise := upgradeTo(adminwire.Level, meta.LevelMax)
+	downgrade := featureUpdate{Feature: adminwire.Level, MaxVersionLevel: int16(meta.LevelMax), AllowDowngrade: true, UpgradeType: 2}
 	invalid := kerr.InvalidUpdateVersion.Code
 	for i, c := range []struct {
 		version      int16
@@ -40,9 +40,9 @@ func TestOnlyAValidUpgradeRaisesTheFeatureLevel(t *testing.T) {
 	}{
 		{2, false, nil, 0, "", 1},
 		{1, true, []featureUpdate{raise}, 0, "", 1},
-		{1, false, []featureUpdate{upgradeTo(features.Level, 1), upgradeTo("group.version", groupVersionMax)}, 0, "", 1},
-		{1, false, []featureUpdate{upgradeTo(features.Level, meta.LevelMax+1)}, invalid, "supports levels up to", 1},
-		{1, false, []featureUpdate{upgradeTo(features.Level, 0)}, invalid, "cannot be lowered", 1},
+		{1, false, []featureUpdate{upgradeTo(adminwire.Level, 1), upgradeTo("group.version", groupVersionMax)}, 0, "", 1},
+		{1, false, []featureUpdate{upgradeTo(adminwire.Level, meta.LevelMax+1)}, invalid, "supports levels up to", 1},
+		{1, false, []featureUpdate{upgradeTo(adminwire.Level, 0)}, invalid, "cannot be lowered", 1},
 		{1, false, []featureUpdate{raise, raise}, kerr.InvalidRequest.Code, "named twice", 1},
 		{1, false, []featureUpdate{raise, upgradeTo("metadata.version", 0)}, invalid, "unknown feature", 1},
 		{2, false, []featureUpdate{raise, upgradeTo("group.version", 0)}, invalid, "always at level 1", 1},
@@ -50,7 +50,7 @@ func TestOnlyAValidUpgradeRaisesTheFeatureLevel(t *testing.T) {
 		{2, false, []featureUpdate{downgrade}, invalid, "only an upgrade", 1},
 		{0, false, []featureUpdate{raise}, 0, "", meta.LevelMax},
 		{2, false, []featureUpdate{raise}, 0, "", meta.LevelMax},
-		{2, false, []featureUpdate{upgradeTo(features.Level, 1)}, invalid, "cannot be lowered", meta.LevelMax},
+		{2, false, []featureUpdate{upgradeTo(adminwire.Level, 1)}, invalid, "cannot be lowered", meta.LevelMax},
 	} {
 		code, message := s.updateFeatures(c.version, c.validateOnly, c.updates...)
 		if level := s.controller.Image().Level(); code != c.code || !strings.Contains(message, c.message) || level != c.level {
@@ -64,7 +64,7 @@ func TestClusterIsNotFinalizedWithoutCheckingItsMembers(t *testing.T) {
 	if _, err := s.controller.Propose(t.Context(), meta.JoinCluster{ID: s.broker.NodeID(), PeerAddress: "peer:1"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, message := s.updateFeatures(2, false, upgradeTo(features.Level, meta.LevelMax)); !strings.Contains(message, "cannot check the other members") {
+	if _, message := s.updateFeatures(2, false, upgradeTo(adminwire.Level, meta.LevelMax)); !strings.Contains(message, "cannot check the other members") {
 		t.Errorf("%q, level %d", message, s.controller.Image().Level())
 	}
 }

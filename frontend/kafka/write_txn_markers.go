@@ -9,14 +9,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
+	"ringlog/group/txn"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/overlap"
-	"ringlog/internal/txn"
 )
 
 func writeTxnMarkers(ctx context.Context, c *call, request *kmsg.WriteTxnMarkersRequest, response *kmsg.WriteTxnMarkersResponse) {
 	b, onlyHanging := c.session.protocol.broker, false
-	request.UnknownTags.Each(func(tag uint32, _ []byte) { onlyHanging = onlyHanging || tag == features.OnlyHangingTag })
+	request.UnknownTags.Each(func(tag uint32, _ []byte) { onlyHanging = onlyHanging || tag == adminwire.OnlyHangingTag })
 	end := b.ForceMarker
 	if onlyHanging {
 		end = func(ctx context.Context, p txn.Partition, marker txn.Marker) error {

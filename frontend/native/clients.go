@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/broker"
-	"ringlog/internal/clientmetrics"
+	"ringlog/broker/clientmetrics"
 )
 
 // software names native clients in `ringlog clients`. Their handshake carries no name or release of a library.

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"ringlog/broker/brokertest"
+	"ringlog/broker/clientmetrics"
 	"ringlog/buffer"
-	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/broker/admission"
 	"ringlog/buffer"
 	"ringlog/frontend"
-	"ringlog/internal/admission"
 	"ringlog/internal/base/limits"
 	wire "ringlog/internal/nativewire"
 )

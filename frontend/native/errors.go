@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"ringlog/broker"
+	"ringlog/frontend/security"
 	"ringlog/group"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
+	"ringlog/group/txn"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
-	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"ringlog/broker"
+	"ringlog/frontend/security"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/frontend/security"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/clientmetrics"
 	"ringlog/internal/base/apistats"
-	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 )
 

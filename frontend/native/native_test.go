@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/admission"
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/frontend"
-	"ringlog/internal/admission"
 	"ringlog/internal/base/limits"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/clientmetrics"
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 )
 

@@ -10,14 +10,14 @@ import (
 	"sync/atomic"
 
 	"ringlog/broker"
+	"ringlog/broker/admission"
+	"ringlog/broker/clientmetrics"
 	"ringlog/frontend"
-	"ringlog/internal/admission"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
 )
 
 // Options configures a Protocol. All fields are required.

@@ -10,7 +10,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/clientmetrics"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
 )
 
 var errPanicked = errors.New("native: internal error")

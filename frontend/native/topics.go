@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"ringlog/broker"
+	"ringlog/frontend/topicadmin"
 	"ringlog/internal/base/overlap"
-	"ringlog/internal/gateway/mutation"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )
@@ -78,7 +78,7 @@ func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire
 		spec.Configs[config.Name] = config.Value
 	}
 	defer c.announceThrottle()
-	client := mutation.Client{Broker: c.broker, Security: c.security, ID: c.clientID, Throttling: mutation.RejectAndMute, AutoCreation: c.protocol.options.AutoCreateTopics}
+	client := topicadmin.Client{Broker: c.broker, Security: c.security, ID: c.clientID, Throttling: topicadmin.RejectAndMute, AutoCreation: c.protocol.options.AutoCreateTopics}
 	err := client.Create(ctx, false, spec)[0].Err
 	return &wire.Changed{Index: c.broker.Image().Index}, err
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"ringlog/group"
+	"ringlog/group/txn"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/txn"
 )
 
 func (c *call) initTransactions(ctx context.Context, request *wire.InitProducer) (wire.Message, error) {

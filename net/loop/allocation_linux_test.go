@@ -8,8 +8,8 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
+	"ringlog/test/kit/testenv"
 )
 
 // replier answers from a goroutine of its own, as shards do.

@@ -13,7 +13,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 	"ringlog/net/stream"
 )
 

@@ -11,9 +11,9 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
+	"ringlog/test/kit/testenv"
 )
 
 type pollingHost struct {

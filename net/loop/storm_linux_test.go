@@ -9,9 +9,9 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
+	"ringlog/test/kit/testenv"
 )
 
 // Connections move to goroutines in the middle of pipelines, for every reason there is, while

@@ -19,10 +19,10 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/tlstest"
+	"ringlog/internal/auth/devcert"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
+	"ringlog/test/kit/tlstest"
 )
 
 // heldWrites sends what was written when the next read begins, in pieces of at most pieceBytes.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net"
 
-	"ringlog/internal/security/tlsconn"
+	"ringlog/internal/auth/tlsconn"
 )
 
 // Share returns a Listener for a port that another protocol owns. It serves the connections that are passed to Adopt, without Options.Loops.

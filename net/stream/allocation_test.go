@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
+	"ringlog/test/kit/testenv"
 )
 
 // A request and its reply cost the carrier no allocation, alone or in a pipeline.

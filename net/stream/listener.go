@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/internal/auth/tlsconn"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stripe"
-	"ringlog/internal/security/tlsconn"
 )
 
 // Pauses of the accept loop when the process or the system lacks something to

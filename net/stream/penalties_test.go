@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // An address is charged for what it does itself: a hundred useless connections at once cost it nothing, those after them a

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
+	"ringlog/test/kit/testenv"
 )
 
 // isServed sends one frame and reports whether it is answered.

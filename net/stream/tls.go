@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ringlog/frontend"
-	"ringlog/internal/security/tlsconn"
+	"ringlog/internal/auth/tlsconn"
 )
 
 const handshakeTimeout = 10 * time.Second

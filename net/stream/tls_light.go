@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"ringlog/internal/security/tlsconn"
+	"ringlog/internal/auth/tlsconn"
 )
 
 const (

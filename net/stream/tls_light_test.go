@@ -12,8 +12,8 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/frontend"
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/security/tlsconn"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/auth/tlsconn"
 )
 
 func detachedTLS(t *testing.T, write func([]byte) (int, error)) *connection {

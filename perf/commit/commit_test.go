@@ -15,9 +15,9 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
+	"ringlog/engine/replica"
 	"ringlog/perf"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 // small is a run that a test can wait for.

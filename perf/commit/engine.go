@@ -16,9 +16,9 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
+	"ringlog/engine/replica"
 	"ringlog/perf"
 	"ringlog/record"
-	"ringlog/replica"
 )
 
 const (

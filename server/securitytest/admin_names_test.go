@@ -13,10 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/base/porttest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestAdminPortNamesNothingWithoutALogin(t *testing.T) {

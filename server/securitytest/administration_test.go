@@ -16,7 +16,7 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 )
 
 func TestAccessAdministration(t *testing.T) {

@@ -9,14 +9,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/unlisted"
-	"ringlog/internal/base/features"
-	"ringlog/internal/lostlogs"
-	"ringlog/internal/mirror"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/unlisted"
+	"ringlog/broker/mirror"
+	"ringlog/internal/adminwire"
+	"ringlog/replication/lostlogs"
+	"ringlog/test/kit/ringlogtest"
 )
 
-func tagged[T unlisted.Request | mirror.Request | features.GapRequest | features.ResumeExpiry](tag uint32, command T) (tags kmsg.Tags) {
+func tagged[T unlisted.Request | mirror.Request | adminwire.GapRequest | adminwire.ResumeExpiry](tag uint32, command T) (tags kmsg.Tags) {
 	tags.Set(tag, must(json.Marshal(command)))
 	return tags
 }
@@ -25,7 +25,7 @@ func TestAuditEntriesNameTheOperationAndItsTargets(t *testing.T) {
 	t.Parallel()
 	f := start(t)
 	command := func(tags kmsg.Tags) kmsg.Request { return &kmsg.UpdateFeaturesRequest{UnknownTags: tags} }
-	logs := func(r unlisted.Request) kmsg.Request { return command(tagged(features.UnlistedLogsTag, r)) }
+	logs := func(r unlisted.Request) kmsg.Request { return command(tagged(adminwire.UnlistedLogsTag, r)) }
 	set := func(kind kmsg.ConfigResourceType, resource, setting, value string) kmsg.Request {
 		return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: resource,
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: setting, Value: &value}}}}}
@@ -42,9 +42,9 @@ func TestAuditEntriesNameTheOperationAndItsTargets(t *testing.T) {
 		{logs(unlisted.Request{Op: unlisted.OpAdopt, Topic: "a", As: "b", DryRun: true}), "cluster logs adopt (dry run): topic a; to topic b"},
 		{logs(unlisted.Request{Op: unlisted.OpAcceptLoss, Loss: &lostlogs.Request{}}), "cluster accept-loss (dry run): "},
 		{logs(unlisted.Request{Op: unlisted.OpAcceptLoss, Loss: &lostlogs.Request{Topics: []string{name}, Accept: []string{"a"}}}), "cluster accept-loss: topic payroll; log a"},
-		{command(tagged(features.MirrorTag, mirror.Request{Op: mirror.OpPromote, Name: "east", Select: "a.*"})), "mirror promote: mirror east; topics matching a.*"},
-		{command(tagged(features.ResumeExpiryTag, features.ResumeExpiry{})), "cluster expiry resume: "},
-		{&kmsg.DeleteRecordsRequest{Version: 2, UnknownTags: tagged(features.GapTag, features.GapRequest{Topic: name})}, "topic accept-gap: payroll-0"},
+		{command(tagged(adminwire.MirrorTag, mirror.Request{Op: mirror.OpPromote, Name: "east", Select: "a.*"})), "mirror promote: mirror east; topics matching a.*"},
+		{command(tagged(adminwire.ResumeExpiryTag, adminwire.ResumeExpiry{})), "cluster expiry resume: "},
+		{&kmsg.DeleteRecordsRequest{Version: 2, UnknownTags: tagged(adminwire.GapTag, adminwire.GapRequest{Topic: name})}, "topic accept-gap: payroll-0"},
 		{&kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 7}}}}},
 			"DeleteRecords: payroll-0 before offset 7"},
 		{&kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{"other"}}, "DeleteTopics: "},

@@ -22,10 +22,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/devcert"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestMechanisms(t *testing.T) {

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/client"
+	"ringlog/internal/auth/clientauth"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
 )
 
 const topic, group, cluster, txn = meta.ACLTopic, meta.ACLGroup, meta.ACLCluster, meta.ACLTransactionalID

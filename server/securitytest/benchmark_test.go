@@ -20,8 +20,8 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
 	"ringlog/frontend/kafka"
-	"ringlog/internal/security"
-	"ringlog/internal/security/tlsconn"
+	"ringlog/frontend/security"
+	"ringlog/internal/auth/tlsconn"
 	"ringlog/meta"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/auth/clientauth"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // startOpen returns a broker on which anonymous clients may do everything, with a plaintext native listener.

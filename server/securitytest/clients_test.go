@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/clientadmin"
+	"ringlog/admin/clientadmin"
 	"ringlog/meta"
 )
 

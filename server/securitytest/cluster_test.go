@@ -15,12 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/client"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/meta"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // secureCluster is three processes with TLS between them, and SASL_SSL and ACLs for clients.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/gaps"
-	"ringlog/internal/base/features"
+	"ringlog/admin/gaps"
+	"ringlog/internal/adminwire"
 	"ringlog/server"
 )
 
@@ -44,7 +44,7 @@ func TestConsoleNamesDamagedTopicsOnlyToThoseWhoMayDescribeThem(t *testing.T) {
 		}
 	}
 
-	alice, request := f.client(f.sasl, f.as("alice")), features.GapRequest{Topic: "merger"}
+	alice, request := f.client(f.sasl, f.as("alice")), adminwire.GapRequest{Topic: "merger"}
 	check(must(kadm.NewClient(f.client(f.sasl, f.as("admin"))).CreateACLs(f.ctx,
 		kadm.NewACLs().Allow("User:alice").Topics("merger").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpWrite)))[0].Err)
 	if _, err := gaps.Accept(f.ctx, alice, request, time.Minute); !errors.Is(err, kerr.TopicAuthorizationFailed) {

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/admin/console"
-	"ringlog/internal/security"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/console"
+	"ringlog/frontend/security"
 	"ringlog/meta"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // consoleRole is ordered: each may do what the earlier ones may.

@@ -22,13 +22,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"ringlog/internal/cluster/peer"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/cluster/peer"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/porttest"
 	"ringlog/server"
+	"ringlog/test/kit/testenv"
 )
 
 // pod serves the node's certificate as Kubernetes Secrets, and returns the environment that leads to them.

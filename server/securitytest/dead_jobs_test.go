@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/queueadmin"
-	"ringlog/internal/admin/redrive"
-	"ringlog/internal/base/queuetag"
+	"ringlog/admin/queueadmin"
+	"ringlog/group/queuetag"
+	"ringlog/group/redrive"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/queueadmin"
-	"ringlog/internal/admin/redrive"
-	"ringlog/internal/base/share"
+	"ringlog/admin/queueadmin"
+	"ringlog/group/redrive"
+	"ringlog/group/share"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 	"ringlog/record"

@@ -22,14 +22,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/client"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/extension"
-	"ringlog/internal/drill/devcluster"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )

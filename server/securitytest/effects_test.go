@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/adminwire"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/test/kit/ringlogtest"
 )
 
 const fiveMinutes = 300_000
@@ -160,10 +160,10 @@ func moveToAnotherDisk(t *testing.T) (covered kmsg.Key) {
 // finalizeUpgrade starts from the data of a release, because a new broker is already at the highest feature level.
 func finalizeUpgrade(t *testing.T) (covered kmsg.Key) {
 	dir := t.TempDir()
-	must(exec.Command("tar", "-xzof", "../../internal/test/releasetest/testdata/616ddf1/stopped.tar.gz", "-C", dir).Output())
+	must(exec.Command("tar", "-xzof", "../../test/releasetest/testdata/616ddf1/stopped.tar.gz", "-C", dir).Output())
 	f := start(t, "data-dir="+dir)
-	alice, finalized := must(f.dial(f.sasl, f.as("alice"))), fmt.Sprintf(`"Name":%q,"MaxVersionLevel":%d`, features.Level, meta.LevelMax)
-	request := f.requestWith(kmsg.UpdateFeatures, 1, fields{"Feature": features.Level, "MaxVersionLevel": meta.LevelMax, "UpgradeType": features.Upgrade, "TimeoutMillis": fiveMinutes})
+	alice, finalized := must(f.dial(f.sasl, f.as("alice"))), fmt.Sprintf(`"Name":%q,"MaxVersionLevel":%d`, adminwire.Level, meta.LevelMax)
+	request := f.requestWith(kmsg.UpdateFeatures, 1, fields{"Feature": adminwire.Level, "MaxVersionLevel": meta.LevelMax, "UpgradeType": adminwire.Upgrade, "TimeoutMillis": fiveMinutes})
 	f.eachGrant(rightsOf(kmsg.UpdateFeatures), func(granted rights, wantDenied bool) {
 		response := responseText(alice, request)
 		f.grant(granted) // a round trip to the quorum

@@ -20,13 +20,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/extension"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/porttest"
 	"ringlog/meta"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 const (

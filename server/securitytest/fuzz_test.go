@@ -13,14 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/broker/admission"
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/native"
-	"ringlog/internal/admission"
+	"ringlog/frontend/security"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
 )
 
 // logins are the mechanism and the messages of attempts without a valid credential.

@@ -15,17 +15,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/drill/devcluster"
+	"ringlog/broker/admission"
 	"ringlog/broker/brokertest"
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/native"
-	"ringlog/internal/admission"
-	"ringlog/internal/drill/devcluster"
+	"ringlog/frontend/security"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/devcert"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/devcert"
 	"ringlog/meta"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/base/porttest"
 	"ringlog/raftctl"
 	"ringlog/server"
 )

@@ -18,13 +18,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/jaas"
-	kit "ringlog/internal/testkit/kerberostest"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/jaas"
+	"ringlog/internal/base/porttest"
 	"ringlog/server"
+	kit "ringlog/test/kit/kerberostest"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // startKerberos starts a broker in dir with GSSAPI and tokens, and without TLS or an authorizer.

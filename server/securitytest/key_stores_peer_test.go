@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/porttest"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // Kafka's admin client sends the settings of every node to one controller.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 	"ringlog/server"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/mirror"
+	"ringlog/broker/mirror"
+	"ringlog/internal/adminwire"
 )
 
 func TestMirrorsNeedDescribeToSeeAndAlterToChange(t *testing.T) {
@@ -30,7 +30,7 @@ func TestMirrorsNeedDescribeToSeeAndAlterToChange(t *testing.T) {
 		t.Errorf("a change without Alter: %v", err)
 	}
 	listing, text := kmsg.NewPtrListPartitionReassignmentsRequest(), ""
-	listing.UnknownTags.Set(features.MirrorTag, []byte(`{"op":"pause","name":"east"}`))
+	listing.UnknownTags.Set(adminwire.MirrorTag, []byte(`{"op":"pause","name":"east"}`))
 	must(listing.RequestWith(f.ctx, alice)).UnknownTags.Each(func(_ uint32, value []byte) { text = string(value) })
 	if !strings.Contains(text, "needs Alter") {
 		t.Errorf("a change within a status request: %s", text)

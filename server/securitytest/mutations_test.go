@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/drill/devcluster"
+	"ringlog/broker/mirror"
 	"ringlog/extension"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/mirror"
-	"ringlog/internal/security"
+	"ringlog/frontend/security"
 	"ringlog/meta"
 )
 

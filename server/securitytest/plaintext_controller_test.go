@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/porttest"
 	"ringlog/server"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
+	"ringlog/test/kit/ringlogtest"
 )
 
 func TestQuotasAndVisibilityOfAQueue(t *testing.T) {

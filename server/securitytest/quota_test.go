@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/client"
+	"ringlog/internal/auth/clientauth"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestQuotaRespondsThenMutes(t *testing.T) {

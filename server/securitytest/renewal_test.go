@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/security/devcert"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/auth/devcert"
 )
 
 func TestRenewalWithoutClientAuth(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // changeShareGroups needs a record at offset 0. It leaves the group as it found it: with committed offsets only.

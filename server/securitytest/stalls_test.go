@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/stalladmin"
+	"ringlog/admin/stalladmin"
 	"ringlog/internal/base/stalls"
 )
 

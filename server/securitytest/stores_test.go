@@ -15,13 +15,13 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/security/devcert"
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/porttest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // stores has Java's key stores. Their certificate has the common name localhost and no other name.
-var stores = must(filepath.Abs("../../internal/security/pemstore/testdata"))
+var stores = must(filepath.Abs("../../internal/auth/pemstore/testdata"))
 
 // serveTLS starts the binary with a Kafka and a native port, and returns a function that runs a client command.
 func serveTLS(t *testing.T, settings ...string) (ringlog func(command string) (string, error), native string) {

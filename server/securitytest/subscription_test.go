@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/admin/drill/devcluster"
 	"ringlog/meta"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // assignmentByRegex joins the group with a subscription to every topic, and returns the first assignment that has any.

@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/server"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 const needsFileIdentity = "this file system cannot tell a copy from its original; the test runs on Linux with ext4, XFS or tmpfs"

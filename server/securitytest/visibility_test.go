@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // hiddenName is a topic, a group and a transactional id on which alice never has a right.

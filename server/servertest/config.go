@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/base/porttest"
 	"ringlog/server"
 )
 

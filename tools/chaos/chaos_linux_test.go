@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/drill"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/drill/netns"
-	"ringlog/internal/testkit/loopfs"
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/admin/drill"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/netns"
+	"ringlog/test/kit/loopfs"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 var (

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"ringlog/internal/drill"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/drill/netns"
+	"ringlog/admin/drill"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/netns"
 )
 
 func (l *lab) steps() map[string][]drill.Step {

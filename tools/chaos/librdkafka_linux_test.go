@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"ringlog/internal/drill"
+	"ringlog/admin/drill"
 )
 
 var pythonFlag = flag.String("python", "../../bin/clients/python/bin/python", "a Python with confluent-kafka, for the librdkafka producer; empty leaves it out")

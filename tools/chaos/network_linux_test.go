@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/internal/drill/netns"
+	"ringlog/admin/drill/netns"
 )
 
 const noNamespaces = "chaos needs root, network namespaces, and the programs that `make tools` installs: %v"

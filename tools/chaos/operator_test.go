@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/drill"
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/drill/netns"
+	"ringlog/admin/drill"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/netns"
 )
 
 // archiveTopic is tiered, and keeps a second of records locally.

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"ringlog/internal/drill"
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill"
+	"ringlog/admin/drill/devcluster"
 )
 
 // slowDown lets a node run only briefly between pauses, which end before or after the limits for stalls and silence.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 // Patience is counted in rounds, each of which runs the CLI and then pauses in proportion to the time that took. A slow

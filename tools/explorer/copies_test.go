@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/engine/journal"
 	"ringlog/engine/segment"
-	"ringlog/internal/drill/devcluster"
 )
 
 func TestJournalEntriesOfADeletedOrTruncatedLogAreNotCopies(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }

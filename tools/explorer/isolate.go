@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 // isolationProbes is how often a write may time out before its partition counts as stalled.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 // source is a standalone broker that no event hits. A mirror has the name of the one topic that it copies from there.

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/drill/peerproxy"
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/peerproxy"
 )
 
 // node is a process with its disks and the faults that are in effect on it.

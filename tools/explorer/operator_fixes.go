@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/base/features"
-	"ringlog/internal/lostlogs"
+	"ringlog/internal/adminwire"
+	"ringlog/replication/lostlogs"
 )
 
 // followedFixes are the fixes of `cluster status --json` that the operator follows step by step, by their last command
@@ -44,13 +44,13 @@ func (o *operator) followFix(s status, late bool) bool {
 	return false
 }
 
-func leadsTo(fix features.Fix, command string) bool {
+func leadsTo(fix adminwire.Fix, command string) bool {
 	for _, step := range slices.Backward(fix.Steps) {
-		if step.Action == features.ActionRun {
+		if step.Action == adminwire.ActionRun {
 			return command != "" && strings.HasPrefix(strings.Join(step.Command[1:], " "), command)
 		}
 	}
-	return command == "" && (!fix.LosesData || len(fix.Steps) == 1) && fix.Steps[len(fix.Steps)-1].Action == features.ActionRestart
+	return command == "" && (!fix.LosesData || len(fix.Steps) == 1) && fix.Steps[len(fix.Steps)-1].Action == adminwire.ActionRestart
 }
 
 func (o *operator) isSensible(s status, command string) bool {
@@ -70,7 +70,7 @@ func (o *operator) isSensible(s status, command string) bool {
 }
 
 // replaysAborted stands for the application's knowledge of which open transactions it has committed.
-func (o *operator) replaysAborted(fix features.Fix) bool {
+func (o *operator) replaysAborted(fix adminwire.Fix) bool {
 	if slices.Contains(fix.Steps[0].Command, "--open-transactions") {
 		for m := range o.exportSalvage("--all") {
 			if o.ledger.entries[m].aborted {
@@ -82,16 +82,16 @@ func (o *operator) replaysAborted(fix features.Fix) bool {
 }
 
 // follow leaves the nodes that it has stopped to its caller, which starts all.
-func (o *operator) follow(s status, fix features.Fix) {
+func (o *operator) follow(s status, fix adminwire.Fix) {
 	for _, step := range fix.Steps {
 		switch step.Action {
-		case features.ActionStop, features.ActionRestart:
+		case adminwire.ActionStop, adminwire.ActionRestart:
 			o.halt(o.selected([]int32{*step.Node}), (*node).stop)
-		case features.ActionManual:
+		case adminwire.ActionManual:
 			if step.Node != nil && strings.Contains(step.Note, discardLastCopies) {
 				o.replaceRemoved(*step.Node)
 			}
-		case features.ActionRun:
+		case adminwire.ActionRun:
 			if fix.LosesData {
 				o.runLossy(s, step.Command[1:])
 			} else {
@@ -119,7 +119,7 @@ func (o *operator) runLossy(s status, arguments []string) {
 	case "topic trim":
 		o.trimmed(topicIn(arguments), index, numberAfter(arguments, "--to"))
 	case "topic accept-gap":
-		spans, _ := features.ParseSpans(arguments[slices.Index(arguments, "--offsets")+1]) // the command rejects what this cannot read
+		spans, _ := adminwire.ParseSpans(arguments[slices.Index(arguments, "--offsets")+1]) // the command rejects what this cannot read
 		for _, span := range spans {
 			o.ledger.stated(partition{topicIn(arguments), index}, span.First, span.Last)
 		}
@@ -131,7 +131,7 @@ func (o *operator) runLossy(s status, arguments []string) {
 
 // abortHanging excuses the records that the command lists, but only if an earlier event has lost their outcome.
 func (o *operator) abortHanging(arguments []string) {
-	var listed []features.Hanging
+	var listed []adminwire.Hanging
 	o.command(remedyTimeout, append(slices.Clone(arguments), "--json")...).decode(&listed)
 	for _, h := range listed {
 		o.ledger.excuse(func(_ mark, e entry) bool {

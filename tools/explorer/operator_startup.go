@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // The remedies for nodes that exit or wait at startup. None of the commands excuses an entry: what they give up had no copy left.
@@ -101,7 +101,7 @@ func (o *operator) endWait(s status) bool {
 			continue
 		}
 		switch fix := p.Fixes[len(p.Fixes)-1]; {
-		case fix.Loss == features.ResetLoss && o.may(2, "reset the metadata of the cluster"):
+		case fix.Loss == adminwire.ResetLoss && o.may(2, "reset the metadata of the cluster"):
 			o.resetCluster(fix)
 			return true
 		case strings.Contains(fix.When, "gone for good") && o.may(1, "take the removed nodes out of peers"):
@@ -130,17 +130,17 @@ func (o *operator) approveAccess(s status) (acted bool) {
 	return acted
 }
 
-func (o *operator) resetCluster(fix features.Fix) {
+func (o *operator) resetCluster(fix adminwire.Fix) {
 	o.wasReset = true
 	o.halt(o.members(), (*node).stop)
 	o.forgetRestarts()
 	for _, step := range fix.Steps {
-		if step.Action != features.ActionRun {
+		if step.Action != adminwire.ActionRun {
 			continue
 		}
 		for _, n := range o.selected([]int32{*step.Node}) {
 			arguments := slices.Clone(step.Command[1:])
-			if at := slices.Index(arguments, features.DataDirs); at >= 0 {
+			if at := slices.Index(arguments, adminwire.DataDirs); at >= 0 {
 				arguments[at] = n.dataDirs()
 			}
 			o.command(remedyTimeout, arguments...)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 // Plan is one history. Every step is valid in every state, if only as a no-op, so any subset of the steps can run.

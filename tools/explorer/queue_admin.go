@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/queueadmin"
+	"ringlog/admin/queueadmin"
 )
 
 const leaveGroup = -1

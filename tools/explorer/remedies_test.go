@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // The restored quorum expects the last copy of a partition in the former directory of node 2, and rejects its join.

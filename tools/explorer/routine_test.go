@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 func TestExceptionsMatchTheFaultModel(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/admin/drill/devcluster"
 	"ringlog/internal/base/wallclock"
-	"ringlog/internal/drill/devcluster"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/base/features"
+	"ringlog/internal/adminwire"
 )
 
 // status is the output of `ringlog cluster status --json`. Older releases have no findings.
@@ -36,7 +36,7 @@ type problem struct {
 	Kind, Summary, Remedy string
 	Unhealthy             bool
 	Broker                *int32
-	Fixes                 []features.Fix
+	Fixes                 []adminwire.Fix
 }
 
 // reports tells whether the kind of some problem contains the text.

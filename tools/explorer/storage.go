@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 const unmountedSuffix = ".unmounted"

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 // catchUp reads the source's ends, and returns when the mirror has committed each. It polls only the partitions that

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 const (

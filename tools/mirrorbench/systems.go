@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 const (

@@ -22,9 +22,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/niclab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
+	"ringlog/perf/niclab"
 )
 
 var (

@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
-# Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
+# Generated from helm/ringlog by: go test ./test/charttest -run Generated -rewrite
 # Checksum: 3f23d2d662905ac603347d4d825960430f2bc96d9e8c479b3d4d778e6d1e1a62
 ---
 apiVersion: networking.k8s.io/v1

@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 const portsPerCluster = devcluster.Ports

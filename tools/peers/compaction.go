@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/pacer"
 	"ringlog/perf"
+	"ringlog/perf/lab"
+	"ringlog/perf/pacer"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/pacer"
 	"ringlog/perf"
+	"ringlog/perf/lab"
+	"ringlog/perf/pacer"
 )
 
 // awaitCleanup waits until a server has deleted a run's files, which Kafka does in the background, so that the next

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 // impatient makes a client give up on a request after a second, so that the outage is the cluster's and not its own.

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 const (

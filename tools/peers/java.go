@@ -21,8 +21,8 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 //go:embed RepeatProducerPerformance.java

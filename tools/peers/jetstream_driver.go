@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 // jetStreamDriver maps each partition to a file-backed stream. It publishes

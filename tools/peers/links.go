@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"ringlog/internal/bench/niclab"
+	"ringlog/perf/niclab"
 )
 
 // measureLinks runs the NIC lab. Its figures come from rate searches, never from a broker's first run.

@@ -17,9 +17,9 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/bench/chart"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/volume"
+	"ringlog/internal/base/chart"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/volume"
 )
 
 type options struct {

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 // failuresMax is how often a system may fail in a row of the table before its remaining rounds are skipped.

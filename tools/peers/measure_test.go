@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 func TestRowsSelectTheirSystems(t *testing.T) {

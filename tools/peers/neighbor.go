@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 // neighborMargin is how much longer the neighbor runs, because the two loads do not start at the same moment.

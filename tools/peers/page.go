@@ -18,7 +18,7 @@ import (
 	"strings"
 	"text/template"
 
-	"ringlog/internal/bench/chart"
+	"ringlog/internal/base/chart"
 )
 
 const (

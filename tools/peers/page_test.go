@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 const repository = "../.."

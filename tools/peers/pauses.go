@@ -15,7 +15,7 @@ import (
 	"os/exec"
 	"time"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 const (

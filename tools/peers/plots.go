@@ -1,6 +1,6 @@
 package main
 
-import "ringlog/internal/bench/chart"
+import "ringlog/internal/base/chart"
 
 func (p *page) plots() map[string][]byte {
 	files := map[string][]byte{}

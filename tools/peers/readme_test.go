@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/perf/lab"
 )
 
 func TestPublishingReplacesOnlyTheHeadlineOfTheReadme(t *testing.T) {

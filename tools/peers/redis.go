@@ -18,8 +18,8 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 const (

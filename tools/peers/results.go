@@ -15,8 +15,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/niclab"
+	"ringlog/perf/lab"
+	"ringlog/perf/niclab"
 )
 
 const versionPath = "cmd/ringlog/VERSION"

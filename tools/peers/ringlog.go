@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 // ringlogRetentionCheck frees one segment at a time. A log keeps one spare file and unlinks any others.

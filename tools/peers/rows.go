@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/volume"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/volume"
 )
 
 // row is a workload and the systems that run it.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/testkit/volume"
+	"ringlog/test/kit/volume"
 )
 
 // section is the rows that answer one question of BENCHMARKS.md. Its text is in page.md.tmpl.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/pacer"
 	"ringlog/perf"
+	"ringlog/perf/lab"
+	"ringlog/perf/pacer"
 )
 
 // drainMax bounds the wait for records that were scheduled before the end of a measured period.

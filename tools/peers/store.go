@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/testkit/volume"
+	"ringlog/perf/lab"
+	"ringlog/test/kit/volume"
 )
 
 const (

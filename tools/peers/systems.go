@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 // system is a server and the durability of its topics. Systems with the same server share a cluster.

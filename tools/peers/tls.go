@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/security/clientauth"
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/devcert"
+	"ringlog/perf/lab"
 )
 
 // kafkaTLS selects the cipher that Ringlog negotiates. Java would prefer the slower AES-256.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"ringlog/internal/base/resources"
-	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/pacer"
-	"ringlog/internal/testkit/volume"
+	"ringlog/perf/lab"
+	"ringlog/perf/pacer"
+	"ringlog/test/kit/volume"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ringlog/internal/base/warmup"
-	"ringlog/internal/bench/lab"
 	"ringlog/perf"
+	"ringlog/perf/lab"
 )
 
 // warm prepares a server for a row, once for each kind of load. A JVM compiles only the code that it has run, so Kafka

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/warmup"
-	"ringlog/internal/bench/pacer"
+	"ringlog/perf/pacer"
 )
 
 func TestFlat(t *testing.T) {

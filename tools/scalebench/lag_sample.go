@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"ringlog/internal/drill/devcluster"
+	"ringlog/admin/drill/devcluster"
 )
 
 // lagSampleWait bounds the wait for a sample. An older release takes none above its limit of offsets.

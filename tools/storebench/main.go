@@ -32,7 +32,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/testkit/volume"
+	"ringlog/test/kit/volume"
 )
 
 // volumeBytes has room for the 64 MiB that each of 64 raft-wal instances preallocates.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/testkit/volume"
+	"ringlog/test/kit/volume"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/lag"
+	"ringlog/group/lag"
 )
 
 const (

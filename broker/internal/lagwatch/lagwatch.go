@@ -16,11 +16,11 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/tiering"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/census"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/lag"
+	"ringlog/group/census"
+	"ringlog/group/lag"
 	"ringlog/meta"
 )
 

@@ -9,7 +9,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/lag"
+	"ringlog/group/lag"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/lag"
+	"ringlog/group/lag"
 	"ringlog/meta"
 )
 

@@ -10,8 +10,8 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
 	"ringlog/group"
-	"ringlog/internal/base/census"
-	"ringlog/lag"
+	"ringlog/group/census"
+	"ringlog/group/lag"
 	"ringlog/meta"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/internal/base/census"
+	"ringlog/group/census"
 )
 
 func TestLagPlanPrefersMembersAndThenRecentUse(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"ringlog/broker/admission"
 	"ringlog/engine"
-	"ringlog/internal/admission"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
-	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ringlog/coord"
 	"ringlog/engine"
+	"ringlog/group/coord"
 	"ringlog/meta"
 )
 

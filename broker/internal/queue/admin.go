@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/queuetag"
-	"ringlog/internal/base/share"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/deadletter"
+	"ringlog/group/deadletter"
+	"ringlog/group/queuetag"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -7,11 +7,11 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/admission"
+	"ringlog/group/share"
 	"ringlog/internal/base/goheap"
-	"ringlog/internal/base/share"
 	"ringlog/meta"
 	"ringlog/record"
 )

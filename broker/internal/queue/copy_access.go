@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/replication"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication"
 )
 
 // checkCopy returns an error if a reader of target may not read all records of source.

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/internal/node"
-	"ringlog/internal/admission"
-	"ringlog/internal/base/share"
-	"ringlog/internal/deadletter"
+	"ringlog/group/deadletter"
+	"ringlog/group/share"
 	"ringlog/record"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/tiering"
-	"ringlog/coord"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/share"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/group/coord"
+	"ringlog/group/share"
 	"ringlog/record"
 )
 

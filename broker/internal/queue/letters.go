@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/broker/admission"
 	"ringlog/broker/internal/node"
 	"ringlog/buffer"
 	"ringlog/engine"
-	"ringlog/internal/admission"
-	"ringlog/internal/base/share"
-	"ringlog/internal/deadletter"
+	"ringlog/group/deadletter"
+	"ringlog/group/share"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -8,7 +8,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -1,5 +1,5 @@
 // Package queue owns share groups at the leaders of their partitions: sessions, record locks, the batch cache, dead letters
-// and the protection of their sources. Package internal/base/share has the state machine, and the group's coordinator
+// and the protection of their sources. Package group/share has the state machine, and the group's coordinator
 // stores its state.
 //
 // The methods of Service and Session are safe for concurrent use.
@@ -19,11 +19,11 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/tiering"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/group"
-	"ringlog/internal/base/queuetag"
-	"ringlog/internal/base/share"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/group/queuetag"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/group"
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

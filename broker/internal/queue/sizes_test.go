@@ -3,7 +3,7 @@ package queue
 import (
 	"testing"
 
-	"ringlog/internal/base/share"
+	"ringlog/group/share"
 )
 
 func TestShareReadCoversWhatAFetchTakes(t *testing.T) {

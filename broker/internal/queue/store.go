@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
+	"ringlog/cluster/rpc"
 	"ringlog/group"
-	"ringlog/internal/base/share"
-	"ringlog/internal/cluster/rpc"
+	"ringlog/group/coord"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 

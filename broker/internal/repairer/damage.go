@@ -7,7 +7,7 @@ package repairer
 //   - Patching makes no progress and an intact replica can refill the log: let replication replace it (MayReplace).
 //   - No copy has them: report the loss, which only an operator can accept (damage_gap.go, damage_trim.go).
 //
-// Package internal/repair plans the patches. These files supply its inputs and do the I/O.
+// Package replication/repair plans the patches. These files supply its inputs and do the I/O.
 
 import (
 	"cmp"
@@ -21,11 +21,11 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 const (
@@ -45,7 +45,7 @@ type DamageWatch struct {
 	repairs       rangeRepairs
 	earlierAborts earlierAborts
 	// givenUp lists the replicas that watchGaps cannot rid of records. Only watchGaps replaces it.
-	givenUp atomic.Pointer[[]features.Damage]
+	givenUp atomic.Pointer[[]adminwire.Damage]
 	// gapChecks has the last results of watchGaps.
 	gapChecks atomic.Pointer[map[*engine.Log]gapCheck]
 	// accepting has the engine.LogID of each log for which AcceptGap runs.
@@ -55,7 +55,7 @@ type DamageWatch struct {
 }
 
 type damageVerdict struct {
-	features.Damage
+	adminwire.Damage
 	topic      meta.TopicID
 	replace    bool
 	patching   bool // its ranges can be repaired, or were
@@ -120,12 +120,12 @@ func (w *DamageWatch) damagedLogs() (found []damagedLog) {
 	return found
 }
 
-func (w *DamageWatch) List() (all []features.Damage) {
+func (w *DamageWatch) List() (all []adminwire.Damage) {
 	verdicts, listed := w.load(), make(map[partitionName]bool)
 	for _, x := range w.damagedLogs() {
 		d := describeDamage(x.partitionName, x.readable.Quarantined)
 		v, judged := verdicts[x.log.ID()]
-		if sameRange := v.From == d.From && v.To == d.To; judged && sameRange && v.State != features.DamageRepaired {
+		if sameRange := v.From == d.From && v.To == d.To; judged && sameRange && v.State != adminwire.DamageRepaired {
 			d = v.Damage
 		}
 		all, listed[x.partitionName] = append(all, d), true
@@ -138,7 +138,7 @@ func (w *DamageWatch) List() (all []features.Damage) {
 	if givenUp := w.givenUp.Load(); givenUp != nil {
 		all = append(all, *givenUp...)
 	}
-	slices.SortStableFunc(all, func(a, b features.Damage) int {
+	slices.SortStableFunc(all, func(a, b adminwire.Damage) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all
@@ -170,7 +170,7 @@ func (w *DamageWatch) checkDamage(wake chan<- struct{}) {
 		x := &damaged[i]
 		var v damageVerdict
 		v, situations[i] = w.judge(x, logs, wake)
-		if was := before[x.log.ID()]; v.State == features.DamageLost && was.State != v.State {
+		if was := before[x.log.ID()]; v.State == adminwire.DamageLost && was.State != v.State {
 			w.Logger.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
 		}
 		verdicts[x.log.ID()] = v
@@ -194,7 +194,7 @@ func (w *DamageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan
 	yields := len(successors) > 0 && !v.replace
 	if yields {
 		if v.Damage = describeDamage(x.partitionName, x.readable.Quarantined); stalled >= replaceAfter {
-			v.State, v.Successors = features.DamageWaiting, slices.Clone(successors)
+			v.State, v.Successors = adminwire.DamageWaiting, slices.Clone(successors)
 		}
 		v.successors = slices.DeleteFunc(successors, func(id int32) bool { return logs[id].GivenUp || !slices.Contains(x.partition().ISR, id) })
 	}
@@ -236,9 +236,9 @@ func (w *DamageWatch) followRepairs(before map[engine.LogID]damageVerdict) map[e
 		if local := topic.LocalLog(v.Partition); !replaced && v.Pending() && (local == nil || len(local.Quarantined()) > 0) {
 			continue // damagedLogs also omits a log that was closed before its patch
 		}
-		if v.replace, v.moreSuspect = replaced, nil; v.State != features.DamageRepaired {
-			if v.State, v.Error, v.Successors, v.repairedAt = features.DamageRepairing, "", nil, time.Now(); !replaced || log.Previous == (meta.LogID{}) {
-				v.State = features.DamageRepaired
+		if v.replace, v.moreSuspect = replaced, nil; v.State != adminwire.DamageRepaired {
+			if v.State, v.Error, v.Successors, v.repairedAt = adminwire.DamageRepairing, "", nil, time.Now(); !replaced || log.Previous == (meta.LogID{}) {
+				v.State = adminwire.DamageRepaired
 			}
 		}
 		if time.Since(v.repairedAt) < repairedShown {
@@ -349,37 +349,37 @@ func (l readableLog) endsQuarantine(offset int64) bool {
 }
 
 // describeDamage names the quarantined offsets of a log, which must have some.
-func describeDamage(name partitionName, ranges []engine.OffsetRange) features.Damage {
-	return features.Damage{Topic: name.Topic, Partition: name.Partition, From: ranges[0].From, To: ranges[len(ranges)-1].To - 1,
-		Ranges: len(ranges), State: features.DamageChecking}
+func describeDamage(name partitionName, ranges []engine.OffsetRange) adminwire.Damage {
+	return adminwire.Damage{Topic: name.Topic, Partition: name.Partition, From: ranges[0].From, To: ranges[len(ranges)-1].To - 1,
+		Ranges: len(ranges), State: adminwire.DamageChecking}
 }
 
 // judgeDamage decides about the damaged replica on the broker self. logs has the replicas that responded, including that
 // one. replace is true only if the replica that would refill it is intact: otherwise its readable records would be
 // exchanged for a copy that stops at the other's damage.
-func judgeDamage(name partitionName, p *meta.Partition, self int32, logs map[int32]readableLog) (d features.Damage, replace bool) {
+func judgeDamage(name partitionName, p *meta.Partition, self int32, logs map[int32]readableLog) (d adminwire.Damage, replace bool) {
 	own := logs[self]
 	d = describeDamage(name, own.Quarantined)
-	d.State, d.TrimTo = features.DamageLost, own.intactFrom()
+	d.State, d.TrimTo = adminwire.DamageLost, own.intactFrom()
 	for _, broker := range p.Replicas {
 		switch log, responded := logs[broker]; {
 		case !responded:
 			d.Absent = append(d.Absent, broker)
 		case log.End <= d.To: // it is behind, or is being refilled
 		case len(log.Quarantined) == 0:
-			d.State = features.DamageRepairing
+			d.State = adminwire.DamageRepairing
 			wouldRefill := broker == p.Leader || p.Leader == self && slices.Contains(p.ISR, broker)
 			replace = replace || !log.GivenUp && wouldRefill
 		default:
 			d.TrimTo = min(d.TrimTo, log.intactFrom())
 		}
 	}
-	if d.State == features.DamageRepairing {
+	if d.State == adminwire.DamageRepairing {
 		d.TrimTo, d.Absent = 0, nil
 		return d, replace && !slices.ContainsFunc(p.Disputes, func(x meta.Dispute) bool { return x.Broker == self })
 	}
 	if len(d.Absent) > 0 {
-		d.State = features.DamageWaiting
+		d.State = adminwire.DamageWaiting
 	}
 	for _, log := range logs {
 		d.TrimDeletes = d.TrimDeletes || log.readsBelow(d.TrimTo)
@@ -409,7 +409,7 @@ func withoutRejected(logs map[int32]readableLog, rejected map[int32]repair.Range
 
 // judgeRanges corrects a verdict of judgeDamage, which counts only wholly intact replicas, by what a repair can do.
 // gaps says that lost offsets can be accepted. failure is that of the last attempt.
-func judgeRanges(d *features.Damage, s repair.Situation, leader int32, gaps bool, failure error) {
+func judgeRanges(d *adminwire.Damage, s repair.Situation, leader int32, gaps bool, failure error) {
 	s.Uncommitted = true
 	plan := s.Plan()
 	lost := plan.Missing
@@ -420,15 +420,15 @@ func judgeRanges(d *features.Damage, s repair.Situation, leader int32, gaps bool
 		d.Error = failure.Error()
 	}
 	switch {
-	case d.State == features.DamageRepairing:
+	case d.State == adminwire.DamageRepairing:
 	case len(lost) == 0:
-		*d = features.Damage{Topic: d.Topic, Partition: d.Partition, From: d.From, To: d.To, Ranges: d.Ranges, Error: d.Error, State: features.DamageRepairing}
+		*d = adminwire.Damage{Topic: d.Topic, Partition: d.Partition, From: d.From, To: d.To, Ranges: d.Ranges, Error: d.Error, State: adminwire.DamageRepairing}
 		if errors.Is(failure, ErrStoreAbsent) {
-			d.State, d.StoreAbsent = features.DamageWaiting, true
+			d.State, d.StoreAbsent = adminwire.DamageWaiting, true
 		}
-	case d.State == features.DamageWaiting, !gaps:
+	case d.State == adminwire.DamageWaiting, !gaps:
 	case len(plan.Unsettled) > 0 || !s.Own.Matched || !s.Own.Narrowed && failure == nil:
-		d.State = features.DamageChecking
+		d.State = adminwire.DamageChecking
 	case s.Own.Narrowed:
 		d.Lost = spansOf(lost)
 	}

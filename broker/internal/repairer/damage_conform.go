@@ -10,10 +10,10 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
 )
 
 // A restored replica may have the records of a gap, where the others have gap batches and other transaction markers. A
@@ -145,7 +145,7 @@ func (w *DamageWatch) watchGaps() {
 	for ; w.RealEngine != nil && w.Clustered && w.Closing.Err() == nil; node.Sleep(w.Closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
-		var kept []features.Damage
+		var kept []adminwire.Damage
 		for topic, p := range w.Partitions() {
 			log := topic.LocalLog(p.ID)
 			if log != nil && len(p.Gaps) == 0 {
@@ -168,7 +168,7 @@ func (w *DamageWatch) watchGaps() {
 			log.HoldCompaction(!check.hasAborts) // a pass could apply an original commit marker
 			if checks[log] = check; len(check.kept) > 0 {
 				d := describeDamage(x.partitionName, check.kept)
-				d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()
+				d.State, d.GivenUp, d.Error = adminwire.DamageRepairing, true, err.Error()
 				kept = append(kept, d)
 			}
 		}

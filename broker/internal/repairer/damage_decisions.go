@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/repair"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 // gapOutcomes is what an acceptance records about transactions.

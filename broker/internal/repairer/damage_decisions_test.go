@@ -7,9 +7,9 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/repair"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
 )
 
 func damagedLogOf(p meta.Partition) *damagedLog {

@@ -18,13 +18,13 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/tiering"
+	"ringlog/broker/tier"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/repair"
-	"ringlog/internal/salvage"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
+	"ringlog/replication/salvage"
 )
 
 // rangeBytesMax bounds one response with batches for a patch. A single larger batch is still sent.

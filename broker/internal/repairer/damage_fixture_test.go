@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 func TestReadableResponseFixture(t *testing.T) {
@@ -15,7 +15,7 @@ func TestReadableResponseFixture(t *testing.T) {
 		`"Committed":10,"Cleaned":11,"MatchedUnder":12,"Narrowed":true,"GivenUp":true,"Suspicion":4,"Outlook":{"Lost":[{"first":13,"last":14}],"Aborts":15,"NoRoom":true}}]`
 	got, err := json.Marshal([]*readableLog{{}, nil, {Start: 1, End: 2, Quarantined: []engine.OffsetRange{{From: 3, To: 4}}, Bytes: 5,
 		Retained: engine.RetentionOutcome{Start: 6, Bytes: 7}, Deleted: meta.Deletion{Offset: 8, Epoch: 9}, Committed: 10, Cleaned: 11, MatchedUnder: 12,
-		Narrowed: true, GivenUp: true, Suspicion: repair.SuspectCompacted, Outlook: &gapOutlook{Lost: features.Spans{{First: 13, Last: 14}}, Aborts: 15, NoRoom: true}}})
+		Narrowed: true, GivenUp: true, Suspicion: repair.SuspectCompacted, Outlook: &gapOutlook{Lost: adminwire.Spans{{First: 13, Last: 14}}, Aborts: 15, NoRoom: true}}})
 	if err != nil || string(got) != want {
 		t.Errorf("got %s, want %s: %v", got, want, err)
 	}

@@ -18,11 +18,11 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/engine/replica"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/record"
-	"ringlog/replica"
+	"ringlog/replication/repair"
 )
 
 // AcceptGap checks the other replicas every gapPoll, and waits for them for gapWait at each step.
@@ -31,7 +31,7 @@ const (
 	gapWait = 30 * time.Second
 )
 
-func (w *DamageWatch) AcceptGap(ctx context.Context, topic *node.Topic, log *engine.Log, q features.GapRequest) (gaps features.Gaps, err error) {
+func (w *DamageWatch) AcceptGap(ctx context.Context, topic *node.Topic, log *engine.Log, q adminwire.GapRequest) (gaps adminwire.Gaps, err error) {
 	if !w.repairsRanges() {
 		return gaps, w.Image().RequireFeature(meta.FeatureRangeRepair)
 	}
@@ -57,7 +57,7 @@ func (w *DamageWatch) AcceptGap(ctx context.Context, topic *node.Topic, log *eng
 		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", node.ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
 	}
 	for _, u := range undecided {
-		gaps.Aborted = append(gaps.Aborted, features.AbortedByGap{ProducerID: u.ProducerID, Span: features.Span{First: u.First, Last: u.Last}})
+		gaps.Aborted = append(gaps.Aborted, adminwire.AbortedByGap{ProducerID: u.ProducerID, Span: adminwire.Span{First: u.First, Last: u.Last}})
 	}
 	if err != nil || q.DryRun {
 		gaps.Refilling = w.refilling(f.damaged, f.situation, lost)
@@ -88,14 +88,14 @@ func (w *DamageWatch) refilling(x *damagedLog, s repair.Situation, lost repair.R
 	return brokers
 }
 
-func spansOf(ranges repair.Ranges) (spans features.Spans) {
+func spansOf(ranges repair.Ranges) (spans adminwire.Spans) {
 	for _, r := range ranges {
-		spans = append(spans, features.Span{First: r.From, Last: r.To - 1})
+		spans = append(spans, adminwire.Span{First: r.From, Last: r.To - 1})
 	}
 	return spans
 }
 
-func rangesOf(spans features.Spans) (ranges repair.Ranges) {
+func rangesOf(spans adminwire.Spans) (ranges repair.Ranges) {
 	for _, span := range spans {
 		ranges = append(ranges, repair.Between(span.First, span.Last+1)...)
 	}
@@ -103,7 +103,7 @@ func rangesOf(spans features.Spans) (ranges repair.Ranges) {
 }
 
 // unusableCopies names the copies that may have records at lost offsets although no patch may use them.
-func (w *DamageWatch) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u features.Unusable) {
+func (w *DamageWatch) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u adminwire.Unusable) {
 	if len(lost) == 0 {
 		return u
 	}

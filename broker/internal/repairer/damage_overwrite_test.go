@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"ringlog/engine"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/salvage"
 )
 
 func TestPatchAcceptsOnlyExplainedDifferences(t *testing.T) {

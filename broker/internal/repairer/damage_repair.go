@@ -14,8 +14,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
+	"ringlog/replication/repair"
 )
 
 const (
@@ -148,8 +148,8 @@ func (w *DamageWatch) attemptRepair(ctx context.Context, x *damagedLog, s repair
 // gapOutlook is what AcceptGap would do. The leader computes it once for each loss, so that every replica names a
 // command that works and all that it gives up.
 type gapOutlook struct {
-	Lost features.Spans
-	// Aborts is features.Damage.Aborts.
+	Lost adminwire.Spans
+	// Aborts is adminwire.Damage.Aborts.
 	Aborts int `json:",omitempty"`
 	// NoRoom says that it would fail with repair.ErrNoRoomForMarkers.
 	NoRoom bool `json:",omitempty"`
@@ -157,7 +157,7 @@ type gapOutlook struct {
 
 // gapPreview is the computation of an outlook.
 type gapPreview struct {
-	lost    features.Spans
+	lost    adminwire.Spans
 	cancel  context.CancelFunc
 	outlook *gapOutlook // nil until it ends
 }
@@ -173,7 +173,7 @@ func (r *rangeRepairs) outlook(id engine.LogID) *gapOutlook {
 
 // previewGap returns the outlook for the lost offsets of a leader's log. If there is none yet, it starts computing it
 // and signals the end on wake.
-func (w *DamageWatch) previewGap(x *damagedLog, s repair.Situation, lost features.Spans, wake chan<- struct{}) *gapOutlook {
+func (w *DamageWatch) previewGap(x *damagedLog, s repair.Situation, lost adminwire.Spans, wake chan<- struct{}) *gapOutlook {
 	r := &w.repairs
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,7 +199,7 @@ func (w *DamageWatch) previewGap(x *damagedLog, s repair.Situation, lost feature
 		_, undecided, err := f.gapMarkers(ctx)
 		outlook := &gapOutlook{Lost: spansOf(rangesOf(lost).Union(f.plan.Missing.Without(planned))), Aborts: len(undecided), NoRoom: errors.Is(err, repair.ErrNoRoomForMarkers)}
 		if err != nil {
-			outlook.Aborts = features.AbortsUnknown
+			outlook.Aborts = adminwire.AbortsUnknown
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -211,7 +211,7 @@ func (w *DamageWatch) previewGap(x *damagedLog, s repair.Situation, lost feature
 }
 
 // judgeGap corrects a verdict that names lost offsets by what the leader would do with them.
-func judgeGap(d *features.Damage, leader readableLog) {
+func judgeGap(d *adminwire.Damage, leader readableLog) {
 	if len(d.Lost) == 0 {
 		return
 	}
@@ -220,7 +220,7 @@ func judgeGap(d *features.Damage, leader readableLog) {
 	case !leaderLacks, o != nil && o.NoRoom: // only a trim passes them
 		d.Lost = nil
 	case o == nil:
-		d.State, d.Lost = features.DamageChecking, nil
+		d.State, d.Lost = adminwire.DamageChecking, nil
 	default:
 		d.Lost, d.Aborts = o.Lost, o.Aborts
 	}

@@ -11,11 +11,11 @@ import (
 	"slices"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/repair"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication/repair"
+	"ringlog/replication/salvage"
 )
 
 // trimmedRanges asks a replica to set aside what it has of offsets that its leader cannot read and is about to trim.

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/repair"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/repair"
 )
 
 func TestDamagedReplicaIsReplacedOnlyFromAnIntactOne(t *testing.T) {
@@ -20,19 +20,19 @@ func TestDamagedReplicaIsReplacedOnlyFromAnIntactOne(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader           int32
 		others           logs
-		state            features.DamageState
+		state            adminwire.DamageState
 		trimTo           int64
 		deletes, replace bool
 	}{
-		"the leader is intact":          {2, logs{2: intact}, features.DamageRepairing, 0, false, true},
-		"an in-sync follower is intact": {1, logs{2: intact}, features.DamageRepairing, 0, false, true},
-		"the intact one is not in sync": {1, logs{3: intact}, features.DamageRepairing, 0, false, false},
-		"the leader is damaged too":     {2, logs{2: lacks(0, 100), 3: intact}, features.DamageRepairing, 0, false, false},
-		"the leader is empty":           {2, logs{2: empty, 3: empty}, features.DamageLost, 200, false, false},
-		"a broker is down":              {1, logs{2: lacks(0, 200)}, features.DamageWaiting, 200, false, false},
-		"another lacks less":            {1, logs{2: lacks(0, 300), 3: lacks(0, 100)}, features.DamageLost, 100, false, false},
-		"another has older records":     {1, logs{2: lacks(200, 300), 3: empty}, features.DamageLost, 200, true, false},
-		"a short log has a part":        {1, logs{2: {End: 50}, 3: empty}, features.DamageLost, 200, true, false},
+		"the leader is intact":          {2, logs{2: intact}, adminwire.DamageRepairing, 0, false, true},
+		"an in-sync follower is intact": {1, logs{2: intact}, adminwire.DamageRepairing, 0, false, true},
+		"the intact one is not in sync": {1, logs{3: intact}, adminwire.DamageRepairing, 0, false, false},
+		"the leader is damaged too":     {2, logs{2: lacks(0, 100), 3: intact}, adminwire.DamageRepairing, 0, false, false},
+		"the leader is empty":           {2, logs{2: empty, 3: empty}, adminwire.DamageLost, 200, false, false},
+		"a broker is down":              {1, logs{2: lacks(0, 200)}, adminwire.DamageWaiting, 200, false, false},
+		"another lacks less":            {1, logs{2: lacks(0, 300), 3: lacks(0, 100)}, adminwire.DamageLost, 100, false, false},
+		"another has older records":     {1, logs{2: lacks(200, 300), 3: empty}, adminwire.DamageLost, 200, true, false},
+		"a short log has a part":        {1, logs{2: {End: 50}, 3: empty}, adminwire.DamageLost, 200, true, false},
 	} {
 		c.others[1] = lacks(0, 200)
 		d, replace := judgeDamage(partitionName{}, &meta.Partition{Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}}, 1, c.others)
@@ -45,18 +45,18 @@ func TestDamagedReplicaIsReplacedOnlyFromAnIntactOne(t *testing.T) {
 func TestOffsetsAreLostOnlyIfNoCopyCanTurnUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(s *repair.Situation, other *repair.Copy, failure *error)
-		state  features.DamageState
+		state  adminwire.DamageState
 		lost   string
 	}{
-		"the other lacks a part": {func(*repair.Situation, *repair.Copy, *error) {}, features.DamageLost, "50-99"},
-		"it lacks other offsets": {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Quarantined = repair.Between(100, 200) }, features.DamageRepairing, ""},
-		"it is not narrowed":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Narrowed = false }, features.DamageChecking, ""},
-		"it is not compared":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Matched = false }, features.DamageChecking, ""},
-		"this is not narrowed":   {func(s *repair.Situation, _ *repair.Copy, _ *error) { s.Own.Narrowed = false }, features.DamageChecking, ""},
+		"the other lacks a part": {func(*repair.Situation, *repair.Copy, *error) {}, adminwire.DamageLost, "50-99"},
+		"it lacks other offsets": {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Quarantined = repair.Between(100, 200) }, adminwire.DamageRepairing, ""},
+		"it is not narrowed":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Narrowed = false }, adminwire.DamageChecking, ""},
+		"it is not compared":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Matched = false }, adminwire.DamageChecking, ""},
+		"this is not narrowed":   {func(s *repair.Situation, _ *repair.Copy, _ *error) { s.Own.Narrowed = false }, adminwire.DamageChecking, ""},
 		"the store is down": {func(_ *repair.Situation, o *repair.Copy, failure *error) {
 			o.Quarantined, *failure = nil, ErrStoreAbsent
 		},
-			features.DamageWaiting, ""},
+			adminwire.DamageWaiting, ""},
 	} {
 		var failure error
 		other := repair.Copy{End: 400, Matched: true, Narrowed: true, Quarantined: repair.Between(50, 150)}
@@ -64,7 +64,7 @@ func TestOffsetsAreLostOnlyIfNoCopyCanTurnUp(t *testing.T) {
 		s.Own.Quarantined = repair.Between(0, 100)
 		c.change(&s, &other, &failure)
 		s.Others = map[int32]repair.Copy{2: other}
-		d := features.Damage{State: features.DamageLost}
+		d := adminwire.Damage{State: adminwire.DamageLost}
 		judgeRanges(&d, s, 1, true, failure)
 		if fixes := d.Fixes(); d.State != c.state || d.Lost.String() != c.lost || fixes[0].LosesData != (c.lost != "") || c.lost != "" && *fixes[0].LostOffsets != 50 {
 			t.Errorf("%s: %+v, %+v", name, d, fixes)
@@ -109,9 +109,9 @@ func TestUncertainLossIsNotOfferedAsAGap(t *testing.T) {
 		s := repair.Situation{Own: repair.Copy{End: 9, Quarantined: repair.Between(2, 3), Matched: !c.unmatched, Narrowed: !c.coarse},
 			Others:   map[int32]repair.Copy{2: {End: c.leaderEnd, Quarantined: repair.Between(5, 6), Matched: true, Narrowed: true}},
 			Rejected: map[int32]repair.Ranges{2: c.rejected}, Compacted: 9} // no patch is safe
-		d := features.Damage{State: features.DamageLost}
+		d := adminwire.Damage{State: adminwire.DamageLost}
 		if c.absent {
-			d.State = features.DamageWaiting
+			d.State = adminwire.DamageWaiting
 		}
 		if judgeRanges(&d, s, 2, !c.oldLevel, engine.ErrUnreadable); d.Lost.String() != c.lost {
 			t.Errorf("%s: %+v", name, d)
@@ -131,7 +131,7 @@ func TestVerdictOffersOnlyTheGapThatTheLeaderWouldAccept(t *testing.T) {
 		"no room for markers":    {readableLog{Quarantined: lacks, Outlook: &gapOutlook{Lost: outlook.Lost, NoRoom: true}}, `lost "" 0`},
 		"it lacks other offsets": {readableLog{Quarantined: repair.Between(3, 5), Outlook: outlook}, `lost "" 0`},
 	} {
-		d := features.Damage{State: features.DamageLost, Lost: spansOf(repair.Between(2, 3))}
+		d := adminwire.Damage{State: adminwire.DamageLost, Lost: spansOf(repair.Between(2, 3))}
 		judgeGap(&d, c.leader)
 		if got := fmt.Sprintf("%s %q %d", d.State, d.Lost, d.Aborts); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)

@@ -13,9 +13,9 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/engine/plan"
-	"ringlog/internal/replication"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication"
+	"ringlog/replication/salvage"
 )
 
 const (

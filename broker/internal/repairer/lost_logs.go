@@ -19,12 +19,12 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/lostlogs"
-	"ringlog/internal/salvage"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
+	"ringlog/replication/lostlogs"
+	"ringlog/replication/salvage"
 )
 
 const (
@@ -111,7 +111,7 @@ func IsLoss(err error) bool {
 }
 
 // List implements Broker.LostLogs.
-func (l *LostLogs) List() (lost []features.LostLog) {
+func (l *LostLogs) List() (lost []adminwire.LostLog) {
 	if l.host.OfflineLogs() == 0 {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (l *LostLogs) List() (lost []features.LostLog) {
 		if !IsLoss(topic.Logs()[p.ID].Err) || p.Leader != meta.NoLeader && p.Leader != l.NodeID {
 			continue
 		}
-		log := features.LostLog{Topic: topic.Name, Partition: p.ID, Replicas: len(p.Replicas)}
+		log := adminwire.LostLog{Topic: topic.Name, Partition: p.ID, Replicas: len(p.Replicas)}
 		if open, ok := l.Engine.Log(l.LogID(p)); ok {
 			log.IntactBelow = open.Frontiers().Next
 		} else {

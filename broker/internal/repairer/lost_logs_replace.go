@@ -11,11 +11,11 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/lostlogs"
-	"ringlog/internal/repair"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/lostlogs"
+	"ringlog/replication/repair"
+	"ringlog/replication/salvage"
 )
 
 // A replacement is a new log, so that a failure at any step leaves the lost one as it was:

@@ -6,7 +6,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/repair"
+	"ringlog/replication/repair"
 )
 
 // Probe runs single steps of a DamageWatch on partition 0 of a topic. It is for the cluster tests of package broker, which

@@ -12,8 +12,8 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication/salvage"
 )
 
 const (

@@ -3,8 +3,8 @@ package repairer
 import (
 	"testing"
 
-	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replication"
 )
 
 func TestRetiredLogStaysWhileItMayBeNeeded(t *testing.T) {

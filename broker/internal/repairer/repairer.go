@@ -6,7 +6,7 @@
 //	deletion_review    DeletionReviews  a follower's review of what its leader has deleted
 //	lost_logs*         LostLogs         replaces a partition's last log if it is missing or corrupt
 //
-// Packages internal/repair, internal/salvage and internal/lostlogs have the mechanisms. Exported methods are safe for
+// Packages replication/repair, replication/salvage and replication/lostlogs have the mechanisms. Exported methods are safe for
 // concurrent use, except Remover.Take, which belongs to the reconciler.
 package repairer
 
@@ -17,14 +17,14 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/tier"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/repair"
-	"ringlog/internal/replication"
-	"ringlog/internal/salvage"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication"
+	"ringlog/replication/repair"
+	"ringlog/replication/salvage"
 )
 
 // Host is what repair needs from the broker.

@@ -1,7 +1,7 @@
 package repairer
 
 // Where Kafka would truncate or delete records that may exist nowhere else, Ringlog first copies them to the salvage
-// store (package internal/salvage). That is called setting them aside. An operator can read, replay or drop an entry,
+// store (package replication/salvage). That is called setting them aside. An operator can read, replay or drop an entry,
 // and limits on size and age evict entries. The metadata lists what awaits a decision on each broker (keepRecorded), so
 // that an entry that is lost with its disk is reported as missing.
 
@@ -16,8 +16,8 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication/salvage"
 )
 
 const (

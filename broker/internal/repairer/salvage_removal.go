@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/replication"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication"
+	"ringlog/replication/salvage"
 )
 
 // comparisonWait is how long a log waits for its partition's leader before it is reported as held.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/repair"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replication/repair"
+	"ringlog/replication/salvage"
 )
 
 // Logs that agree on the leader epoch of an offset normally have the same records below it. This file compares content

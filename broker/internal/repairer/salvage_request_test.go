@@ -3,8 +3,8 @@ package repairer
 import (
 	"testing"
 
-	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/replication/salvage"
 )
 
 func TestRefillOfAReusedEpochIsNoAcceptedLoss(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/tier"
 	"ringlog/engine"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 

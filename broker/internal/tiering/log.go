@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/tier"
 	"ringlog/engine"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 

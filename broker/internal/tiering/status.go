@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"ringlog/broker/internal/node"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/tier"
+	"ringlog/broker/tier"
+	"ringlog/cluster/rpc"
 	"ringlog/meta"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/tier"
+	"ringlog/broker/tier"
+	"ringlog/cluster/rpc"
 	"ringlog/meta"
 )
 

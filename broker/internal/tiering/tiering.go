@@ -1,5 +1,5 @@
 // Package tiering owns a broker's use of tiered storage: the tier.Tier, the logs that it uploads from, and reads below the
-// local log. Package internal/tier has the mechanism; this one connects it to the view and to the other brokers.
+// local log. Package broker/tier has the mechanism; this one connects it to the view and to the other brokers.
 //
 // After Open, the methods of Service are safe for concurrent use.
 package tiering
@@ -13,16 +13,16 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/tier"
+	"ringlog/broker/tier/objstore"
 	"ringlog/buffer"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/base/stages"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/tier"
-	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
-	"ringlog/replica"
 )
 
 const (

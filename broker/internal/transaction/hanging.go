@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/group"
-	"ringlog/internal/base/features"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/salvage"
-	"ringlog/internal/txn"
+	"ringlog/group/coord"
+	"ringlog/group/txn"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
-	"ringlog/replica"
+	"ringlog/replication/salvage"
 )
 
 // hangingInterval is how often the partitions that this broker leads are observed, and hangingCheckTimeout bounds the
@@ -168,9 +168,9 @@ func (w *hangingWatch) serveClaims(ctx context.Context, r claimsRequest) (claims
 }
 
 // Hanging implements Broker.HangingTransactions.
-func (s *Service) Hanging() (hanging []features.Hanging, complete bool) {
+func (s *Service) Hanging() (hanging []adminwire.Hanging, complete bool) {
 	for _, o := range *s.hanging.found.Load() {
-		hanging = append(hanging, features.Hanging{Topic: o.Topic, Partition: o.Number, ProducerID: o.Producer.ID, Epoch: o.Producer.Epoch, FirstOffset: o.FirstOffset})
+		hanging = append(hanging, adminwire.Hanging{Topic: o.Topic, Partition: o.Number, ProducerID: o.Producer.ID, Epoch: o.Producer.Epoch, FirstOffset: o.FirstOffset})
 	}
 	return hanging, !s.hanging.unchecked.Load()
 }

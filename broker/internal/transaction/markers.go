@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/group"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/txn"
+	"ringlog/group/txn"
 	"ringlog/meta"
-	"ringlog/replica"
 )
 
 // Bounds of the pause between attempts to complete a transaction.

@@ -1,5 +1,5 @@
 // Package transaction owns this broker's transaction coordinators and the work that follows from their decisions: verifying
-// producers, delivering markers, and finding and aborting hanging transactions. Package internal/txn has the state machine.
+// producers, delivering markers, and finding and aborting hanging transactions. Package group/txn has the state machine.
 //
 // After Start, the methods of Service are safe for concurrent use, except StartSenders, which belongs to the reconciler.
 package transaction
@@ -10,14 +10,14 @@ import (
 	"sync"
 
 	"ringlog/broker/internal/node"
-	"ringlog/coord"
+	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/engine/replica"
 	"ringlog/group"
-	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/salvage"
-	"ringlog/internal/txn"
+	"ringlog/group/coord"
+	"ringlog/group/txn"
 	"ringlog/meta"
-	"ringlog/replica"
+	"ringlog/replication/salvage"
 )
 
 // Host is what transactions need from the broker.

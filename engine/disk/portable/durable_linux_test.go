@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/testkit/seccomp"
+	"ringlog/test/kit/seccomp"
 )
 
 const needsCachestat = "counting dirty pages needs cachestat (Linux 6.5) and a temporary directory on a disk"

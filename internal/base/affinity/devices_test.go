@@ -3,7 +3,7 @@ package affinity_test
 import (
 	"testing"
 
-	"ringlog/internal/testkit/sysfstest"
+	"ringlog/test/kit/sysfstest"
 )
 
 func TestDeviceNodes(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ringlog/internal/base/affinity"
-	"ringlog/internal/testkit/sysfstest"
+	"ringlog/test/kit/sysfstest"
 )
 
 func set(text string) affinity.Set {

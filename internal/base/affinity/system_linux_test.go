@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ringlog/internal/testkit/seccomp"
+	"ringlog/test/kit/seccomp"
 )
 
 func allowedCPUs(t *testing.T) Set {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/tlstest"
+	"ringlog/test/kit/tlstest"
 )
 
 func TestHosts(t *testing.T) {

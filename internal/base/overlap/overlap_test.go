@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"ringlog/internal/base/limits"
-	"ringlog/internal/testkit/testenv"
+	"ringlog/test/kit/testenv"
 )
 
 // blocked returns how many steps begin while none ends, and checks that all run in the end.

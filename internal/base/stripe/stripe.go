@@ -32,7 +32,7 @@ func procPin() int
 //go:linkname procUnpin runtime.procUnpin
 func procUnpin()
 
-// Current returns the stripe of the processor that runs the caller. It is not inlined, because internal/test/costtest
+// Current returns the stripe of the processor that runs the caller. It is not inlined, because test/costtest
 // replaces it to simulate more cores.
 //
 //go:noinline

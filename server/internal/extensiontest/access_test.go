@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/extension"
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/testkit/porttest"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/base/porttest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 type node struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/extension"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // store creates a topic with one batch for each record.

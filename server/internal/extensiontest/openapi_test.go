@@ -41,7 +41,7 @@ type document struct {
 }
 
 var specification = sync.OnceValue(func() (d document) {
-	check(yaml.Unmarshal(must(os.ReadFile("../httpapi/openapi.yaml")), &d))
+	check(yaml.Unmarshal(must(os.ReadFile("../../../extension/httpapi/openapi.yaml")), &d))
 	return d
 })
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ringlog/extension"
-	"ringlog/internal/security/devcert"
+	"ringlog/internal/auth/devcert"
 )
 
 func TestGreetingFollowsTheTLSHandshake(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/testkit/seccomp"
+	"ringlog/test/kit/seccomp"
 )
 
 func createBuffered(t *testing.T) *BufferedFile {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/testkit/loopfs"
+	"ringlog/test/kit/loopfs"
 )
 
 func TestMain(m *testing.M) {

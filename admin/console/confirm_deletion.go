@@ -1,0 +1,68 @@
+package console
+
+import (
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/admin/retention"
+	"ringlog/internal/base/units"
+	"ringlog/meta"
+)
+
+// A form whose settings would delete records is shown again, with the number of records and a checkbox. The checkbox's
+// value is the form's command, so it confirms nothing if the user also edits the form. The JSON routes are for scripts
+// and do not ask.
+
+// confirmDeletion returns a conflict if the page's change deletes records and the user has not accepted that.
+func (c *Console) confirmDeletion(p *page, r *request) error {
+	if p.deletes == nil || r.ReadOnly() || r.form.Get("accept_deletion") == string(p.command(r)) {
+		return nil
+	}
+	change := p.deletes(r)
+	if !change.MayDelete() {
+		return nil
+	}
+	var losses []retention.Loss
+	err := c.withClient(r.ctx, c.operator(r), func(ctx context.Context, client *kgo.Client) error {
+		losses = retention.Check(ctx, client, change)
+		return nil
+	})
+	if err != nil || len(losses) == 0 {
+		return err
+	}
+	r.UnconfirmedDeletion = p.command(r)
+	return conflict("%s Nothing was changed. Correct the form, or accept the deletion below", strings.Join(retention.Describe(losses), " "))
+}
+
+// The following return an empty change for a form that is invalid or not permitted. The page's change then reports that.
+
+func alterTopicDeletes(r *request) retention.Change {
+	name, badName := r.topicName()
+	settings, badSettings := r.settings()
+	if badName != nil || badSettings != nil || !r.Allows(meta.OpAlterConfigs, meta.ACLTopic, name) {
+		return retention.Change{}
+	}
+	return retention.Change{Topics: []string{name}, Settings: settings}
+}
+
+func setBrokerConfigDeletes(r *request) retention.Change {
+	value, err := units.Setting(r.text("name"), r.text("value"))
+	if err != nil {
+		return retention.Change{}
+	}
+	return r.brokerChange(meta.ConfigChange{Name: r.text("name"), Op: meta.ConfigSet, Value: value})
+}
+
+func resetBrokerConfigDeletes(r *request) retention.Change {
+	return r.brokerChange(meta.ConfigChange{Name: r.text("name"), Op: meta.ConfigDelete})
+}
+
+func (r *request) brokerChange(setting meta.ConfigChange) retention.Change {
+	node, err := parseConfigTarget(r.text("broker"))
+	if err != nil || r.DynamicSetting() == nil || !r.Allows(meta.OpAlterConfigs, meta.ACLCluster, meta.ClusterResourceName) {
+		return retention.Change{}
+	}
+	return retention.Change{Broker: node, Settings: []meta.ConfigChange{setting}}
+}

@@ -1,0 +1,212 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"ringlog/group/offsetreset"
+	"ringlog/internal/base/seek"
+	"ringlog/meta"
+)
+
+// resetRowsMax is how many partitions a preview lists. Its totals and Offsets cover all.
+const resetRowsMax = 200
+
+type resetPreview struct {
+	Group   string     `json:"group"`
+	Members int        `json:"members"`
+	Rows    []resetRow `json:"partitions"`
+	Count   int        `json:"partition_count"`
+	// Replayed and Skipped are how many offsets the group will read again, and never.
+	Replayed int64 `json:"replayed"`
+	Skipped  int64 `json:"skipped"`
+	// Offsets is the parameter that applies exactly this preview: topic:partition:offset, separated by blanks.
+	Offsets string `json:"offsets"`
+	// Plan is the parameter that makes the change fail if it would differ from this preview.
+	Plan    string             `json:"plan"`
+	LeftOut map[string][]int32 `json:"left_out,omitempty"`
+}
+
+type resetRow struct {
+	offsetreset.Row
+	Replayed int64 `json:"replayed"`
+	Skipped  int64 `json:"skipped"`
+	Lag      int64 `json:"lag"`
+}
+
+// resetRequest reads the parameters topic, to and shift, which mean what the flags of `ringlog group reset` do.
+func resetRequest(r *request) (request offsetreset.Request, err error) {
+	selectors := strings.Fields(strings.ReplaceAll(strings.Join(r.form["topic"], " "), ", ", ","))
+	if request.Rows, err = offsetreset.Select(selectors); err != nil {
+		return request, invalid("the topic %.200v", err)
+	}
+	if r.text("shift") != "" {
+		if r.text("to") != "" {
+			return request, invalid("enter either a position or a shift")
+		}
+		shift, err := r.integer("shift", 0, math.MinInt64, math.MaxInt64)
+		request.Shift = &shift
+		return request, err
+	}
+	if shift, relative := offsetreset.ParseAdvance(r.text("to")); relative {
+		request.Shift = &shift
+		return request, nil
+	}
+	to, err := seek.Parse(r.text("to"), time.Now())
+	if err != nil {
+		return request, invalid("the position %.200v", err)
+	}
+	if to.InFuture(time.Now()) {
+		return request, invalid("the position %s is in the future. A time without a zone is UTC; for the end of the log, enter end", to.At.UTC().Format(time.RFC3339))
+	}
+	request.To = &to
+	return request, nil
+}
+
+// resetDigest identifies the moves of a plan: from where, and to where.
+func resetDigest(plan *offsetreset.Plan) string {
+	hash := sha256.New()
+	for _, row := range plan.Rows {
+		fmt.Fprintln(hash, row.Topic, row.Partition, orElse(row.From, -1), row.To)
+	}
+	return fmt.Sprintf("%.12x", hash.Sum(nil))
+}
+
+// previewReset plans a reset of the selected partitions, or of those that the group has committed. It changes nothing.
+func (c *Console) previewReset(r *request) (*resetPreview, error) {
+	p := &resetPreview{Group: r.form.Get("group"), Rows: []resetRow{}}
+	if r.text("to") == "" && r.text("shift") == "" {
+		return p, nil
+	}
+	request, err := resetRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	plan, members, err := c.planReset(r, request)
+	if err != nil {
+		return nil, err
+	}
+	var offsets []string
+	for _, planned := range plan.Rows {
+		row := resetRow{planned, max(0, -planned.Moved()), max(0, planned.Moved()), planned.Latest - planned.To}
+		p.Replayed, p.Skipped, offsets = p.Replayed+row.Replayed, p.Skipped+row.Skipped, append(offsets, fmt.Sprintf("%s:%d:%d", row.Topic, row.Partition, row.To))
+		if len(p.Rows) < resetRowsMax {
+			p.Rows = append(p.Rows, row)
+		}
+	}
+	p.Members, p.Count, p.Offsets, p.LeftOut = members, len(offsets), strings.Join(offsets, " "), plan.LeftOut
+	p.Plan = resetDigest(plan)
+	return p, nil
+}
+
+// resetOffsets commits the offsets of a preview.
+func (c *Console) resetOffsets(r *request) (*outcome, error) {
+	var rows []offsetreset.Row
+	for entry := range strings.FieldsSeq(r.form.Get("offsets")) {
+		at, err := parseOffset(entry)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, offsetreset.Row{Topic: at.Topic, Partition: at.Partition, To: at.Offset})
+	}
+	id := r.form.Get("group")
+	return &outcome{Group: id, Partitions: len(rows), next: link("group", "group", id)}, c.operator(r).ResetOffsets(r.ctx, id, rows, func() (*offsetreset.Plan, error) {
+		if len(rows) == 0 {
+			return nil, invalid("offsets is required; take it from a preview")
+		}
+		plan, _, err := c.planReset(r, offsetreset.Request{Rows: rows})
+		if previewed := r.text("plan"); err == nil && previewed != "" && previewed != resetDigest(plan) {
+			return nil, conflict("the group's offsets or the log have moved since the preview, so nothing was changed; preview it again")
+		}
+		return plan, err
+	})
+}
+
+// resetOffsetsCommand has the offsets of the preview, since its position may mean others by now.
+func resetOffsetsCommand(r *request) commandLine {
+	rows := strings.Fields(strings.ReplaceAll(r.form.Get("offsets"), ":", ","))
+	return cli("group", "reset", "--from-file", "/dev/stdin", "--execute").operands(r.form.Get("group")).input(rows...)
+}
+
+// planReset leaves out the topics that the user may not describe. Unlike the command, it creates no group, and it
+// previews an active one, whose coordinator rejects the commit.
+func (c *Console) planReset(r *request, request offsetreset.Request) (plan *offsetreset.Plan, members int, err error) {
+	group := offsetreset.Group{ID: r.form.Get("group"), Exists: true}
+	described, err := c.requireGroup(r, group.ID)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, o := range described.Offsets {
+		if r.seesTopic(o.Topic) {
+			group.Add(o.Topic, o.Partition, o.Offset)
+		}
+	}
+	switch plan, err = offsetreset.New(r.ctx, scannedLogs{c, r}, group, request); {
+	case errors.As(err, new(offsetreset.NoPartition)):
+		err = notFound("%v", err)
+	case errors.Is(err, offsetreset.ErrNoOffsets):
+		err = invalid("%v; name a topic", err)
+	case errors.Is(err, offsetreset.ErrNoShift):
+		err = invalid("%v; enter a position", err)
+	case errors.Is(err, offsetreset.ErrTwice):
+		err = invalid("%v", err)
+	}
+	return plan, len(described.Members), err
+}
+
+// scannedLogs implements offsetreset.Logs.
+type scannedLogs struct {
+	c *Console
+	r *request
+}
+
+func (s scannedLogs) Partitions(_ context.Context, name string) (int, error) {
+	if err := s.r.require(meta.OpDescribe, meta.ACLTopic, name); err != nil {
+		return 0, err
+	}
+	topic, err := s.c.findTopic(name)
+	if err != nil {
+		return 0, err
+	}
+	return len(topic.Partitions), nil
+}
+
+func (s scannedLogs) Describe(_ context.Context, name string, partitions []int32, to seek.Position) (logs []offsetreset.Log, err error) {
+	topic, err := s.c.findTopic(name)
+	if err != nil {
+		return nil, err
+	}
+	scan := scanRequest{From: to}
+	for _, partition := range partitions {
+		if int(partition) >= len(topic.Partitions) {
+			return nil, conflict("topic %s was deleted and created again", name)
+		}
+		scan.Parts = append(scan.Parts, scanPart{Partition: partition, At: unplaced})
+	}
+	results, err := s.c.scan(s.r, topic.Topic, scan)
+	for _, result := range results {
+		if result.Error != "" {
+			return nil, fmt.Errorf("partition %d of %s: %s", result.Partition, name, result.Error)
+		}
+		logs = append(logs, offsetreset.Log{Start: result.Start, End: result.End, ByTime: result.Next})
+	}
+	return logs, err
+}
+
+// parseOffset reads topic:partition:offset.
+func parseOffset(entry string) (groupOffset, error) {
+	name, numbers, _ := strings.Cut(entry, ":")
+	first, second, _ := strings.Cut(numbers, ":")
+	partition, badPartition := strconv.ParseUint(first, 10, 31)
+	offset, badOffset := strconv.ParseUint(second, 10, 63)
+	if badPartition != nil || badOffset != nil {
+		return groupOffset{}, invalid("%.300q is not topic:partition:offset", entry)
+	}
+	return groupOffset{name, int32(partition), int64(offset)}, nil
+}

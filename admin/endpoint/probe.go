@@ -1,0 +1,89 @@
+package endpoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+)
+
+const (
+	// probeWaitMax and probeWaitersMax keep waiting requests, which need no login, from holding the port's connections.
+	probeWaitMax    = time.Hour
+	probeWaitersMax = 4
+	probeInterval   = 500 * time.Millisecond
+)
+
+// Probe is a health check with its own path, which responds with 200 or 503 and the reason.
+type Probe struct {
+	// Path begins with a slash.
+	Path string
+	// Check returns a one-line description if the probe passes, and else why it fails. It returns when ctx ends.
+	Check func(ctx context.Context) (string, error)
+	// BeginWait, if set, is called for a request with ?wait=DURATION. The request repeats the returned check for that
+	// long, until it passes, and does not use Check.
+	BeginWait func() func(ctx context.Context) (string, error)
+}
+
+func probeHandler(options *Options, probe Probe) http.Handler {
+	runner := probeRunner{probe, options.RequestTimeout, make(chan struct{}, probeWaitersMax)}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sentence, err := runner.run(w, r)
+		if err != nil {
+			sentence = err.Error()
+		}
+		writeProbe(w, r, err == nil, sentence, struct {
+			OK       bool   `json:"ok"`
+			Sentence string `json:"sentence"`
+		}{err == nil, sentence})
+	})
+}
+
+type probeRunner struct {
+	Probe
+	requestTimeout time.Duration
+	waiters        chan struct{}
+}
+
+func (p probeRunner) run(w http.ResponseWriter, r *http.Request) (string, error) {
+	text := r.URL.Query().Get("wait")
+	if p.BeginWait == nil || text == "" {
+		return p.check(r.Context(), p.Check)
+	}
+	wait, err := time.ParseDuration(text)
+	if err != nil || wait < 0 {
+		return "", fmt.Errorf("wait=%q is not a duration such as 90s", text)
+	}
+	wait = min(wait, probeWaitMax)
+	select {
+	case p.waiters <- struct{}{}:
+		defer func() { <-p.waiters }()
+	default:
+		return "", errors.New("too many requests are waiting")
+	}
+	// Without the later deadline the client still waits, and only misses the response.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(wait + p.requestTimeout))
+	return p.await(r.Context(), wait)
+}
+
+func (p probeRunner) await(ctx context.Context, wait time.Duration) (string, error) {
+	check := p.BeginWait()
+	for end := time.Now().Add(wait); ; {
+		sentence, err := p.check(ctx, check)
+		if err == nil || !time.Now().Before(end) {
+			return sentence, err
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(probeInterval):
+		}
+	}
+}
+
+func (p probeRunner) check(ctx context.Context, check func(context.Context) (string, error)) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.requestTimeout/2)
+	defer cancel()
+	return check(ctx)
+}

@@ -1,0 +1,272 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"ringlog/cluster/peer"
+	"ringlog/internal/adminwire"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+type joinRequest struct {
+	Voters            int32
+	DiscardLastCopies bool
+	Role              Role
+	// ClockMillis is the Unix time on the node. Only release 952a6aa reads it, and needs it once it has had Kerberos logins.
+	ClockMillis int64 `json:",omitempty"`
+	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
+	Preview bool `json:",omitempty"`
+	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
+	Protections *string `json:",omitempty"`
+	// KeepsSecurity is set if the node needs meta.FeatureKeptSecurity.
+	KeepsSecurity bool `json:",omitempty"`
+	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
+	Conflict *adminwire.MetadataConflict `json:",omitempty"`
+}
+
+type joinResponse struct {
+	Snapshot  raftctl.Snapshot
+	Rejection peer.Rejection
+	Duplicate bool // retrying will not help
+	LastCopy  bool // nor here
+	WrongRole bool // nor here
+	// NotFinalized rejects joinRequest.KeepsSecurity.
+	NotFinalized bool `json:",omitempty"`
+}
+
+var errEmptyDirectory = errors.New("the data directory is empty; check its mount and the node id, " +
+	"or set ringlog.discard.last.copies=true if the disk is lost for good")
+
+// final reports whether the outcome of an attempt to join is one that another attempt would not change.
+func final(err error) bool {
+	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) || errors.Is(err, ErrSecurityLevel) ||
+		errors.Is(err, ErrPeerSecurity)
+}
+
+// Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
+// this node is to found the cluster: see mayFound. clusterID, if set, is the only one to be joined. After timeout, but
+// not before a founder has had the time to listen, it fails with expired. See also Founding.AwaitAbsent.
+func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Duration, expired error) (*raftctl.Snapshot, error) {
+	defer n.endWait()
+	var founding candidacy
+	var began time.Duration // when the timeout started to run
+	for cause := error(nil); ; {
+		limited, cancel := context.WithTimeout(ctx, max(began+timeout-n.now(), 2*attemptTimeout))
+		snapshot, err := n.discover(limited, clusterID, &founding)
+		if cause == nil || limited.Err() == nil {
+			cause = err
+		}
+		if cancel(); final(err) {
+			return snapshot, err
+		}
+		if !errors.Is(err, errListening) {
+			founding.since = 0
+		}
+		if founding.reached != nil {
+			timeout = max(timeout, foundingTimeMin)
+		}
+		if f := n.options.Founding; f.AwaitAbsent && f.Named && founding.absent {
+			began = n.now()
+		} else if n.now() >= began+timeout {
+			return nil, fmt.Errorf("%w: %w", expired, cause)
+		}
+		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
+			n.reportWait("waiting to join the cluster", cause)
+		}
+		if !sleep(ctx, retryInterval) {
+			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
+		}
+	}
+}
+
+func (n *Node) discover(ctx context.Context, clusterID string, founding *candidacy) (*raftctl.Snapshot, error) {
+	self, callers := n.identity(), n.callingMembers(clusterID)
+	seen, err := n.survey(ctx, callers...)
+	for _, s := range seen {
+		if err := checkAdvertised(self, s); err != nil {
+			return nil, err
+		}
+		founding.metOther = founding.metOther || !sameProcess(s.Identity, self)
+	}
+	members, conflict := chooseMembers(self, clusterID, seen)
+	founding.absent = len(members) == 0 && conflict == nil && hasAbsentSeed(err)
+	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
+		return nil, conflict
+	}
+	cluster := members
+	if len(members) == 0 { // founders may have kept their records through a loss of the metadata
+		cluster = seen
+	}
+	if err := n.checkProtections(cluster...); err != nil {
+		return nil, err
+	}
+	for _, member := range members {
+		var snapshot *raftctl.Snapshot
+		if snapshot, err = n.join(ctx, member.dialed, RejoinOptions{}); final(err) {
+			return snapshot, err
+		}
+	}
+	switch mismatch := checkPeerSecurity(err, len(n.options.Seeds)); {
+	case len(members) > 0:
+		return nil, err
+	case mismatch != nil:
+		return nil, mismatch
+	case len(callers) > 0:
+		return nil, fmt.Errorf("members of an existing cluster connected from %v, but are unreachable there", callers)
+	case err != nil && !n.options.Founding.Alone:
+		return nil, err
+	}
+	if err = n.mayFound(ctx, seen, founding); err == nil && !n.foundingLevel.Has(meta.FeatureKeptSecurity) {
+		err = n.needsKeptSecurity()
+	}
+	return nil, err
+}
+
+// chooseMembers returns the nodes to join through. A generation that has a quorum takes precedence over the others.
+func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (members []sighting, err error) {
+	hasID := clusterID != ""
+	serving := slices.IndexFunc(seen, func(s sighting) bool { return s.HasQuorum && !sameProcess(s.Identity, self) })
+	for _, s := range seen {
+		switch {
+		case sameProcess(s.Identity, self):
+		case s.ClusterID != "" && !hasID && len(members) > 0 && s.ClusterID != clusterID:
+			return nil, fmt.Errorf("%w: peer %s has cluster id %s, but peer %s has %s; check peers and the mounts of both, and stop the one that is not in this node's cluster",
+				raftctl.ErrWrongCluster, members[0].dialed, clusterID, s.dialed, s.ClusterID)
+		case s.ClusterID != "" && clusterID != "" && s.ClusterID != clusterID:
+			return nil, wrongCluster(s, clusterID)
+		case serving >= 0 && s.ClusterID == seen[serving].ClusterID && s.Generation != seen[serving].Generation:
+			if s.HasQuorum {
+				return nil, fmt.Errorf("peers %s and %s serve different generations of the cluster; stop the outdated nodes", seen[serving].dialed, s.dialed)
+			}
+		case s.DirectoryID == self.DirectoryID:
+			return nil, copied(s.Identity)
+		case s.NodeID == self.NodeID:
+			return nil, duplicate(s.Identity)
+		case s.ClusterID != "":
+			members, clusterID = append(members, s), s.ClusterID
+		}
+	}
+	current := func(s sighting) bool { return meta.FeatureLevel(s.Level).Has(meta.FeatureReviewedReplicas) }
+	if slices.ContainsFunc(members, func(s sighting) bool { return current(s) && s.HasQuorum }) {
+		members = slices.DeleteFunc(members, func(s sighting) bool { return !current(s) }) // they would admit what checkOtherCopies rejects
+	}
+	return members, nil
+}
+
+func (n *Node) join(ctx context.Context, address string, options RejoinOptions) (*raftctl.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
+	defer cancel()
+	conn, member, err := n.transport.Connect(ctx, address, channelJoin)
+	if err != nil {
+		return nil, err
+	}
+	peer.CloseWith(ctx, conn)
+	if err := n.checkProtections(sighting{Identity: member}); err != nil {
+		return nil, err
+	}
+	levelErr := n.needsKeptSecurity()
+	if levelErr != nil && !supportedLevel(member).Has(meta.FeatureKeptSecurity) {
+		if !member.HasQuorum { // it may be a stale node of a cluster that has since been finalized
+			return nil, fmt.Errorf("peer %s runs an older release and reports no quorum; %v", address, ErrSecurityLevel)
+		}
+		return nil, levelErr
+	}
+	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
+		Protections: &member.Protections, KeepsSecurity: levelErr != nil, ClockMillis: time.Now().UnixMilli()}
+	if err := peer.WriteJSON(conn, request); err != nil {
+		return nil, err
+	}
+	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
+	case err != nil:
+		return nil, fmt.Errorf("joining through %s: %w", address, err)
+	case response.Duplicate:
+		return nil, fmt.Errorf("%w: %w", meta.ErrDuplicateNode, response.Rejection)
+	case response.LastCopy:
+		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
+	case response.NotFinalized && levelErr != nil:
+		return nil, levelErr
+	case response.WrongRole:
+		return nil, fmt.Errorf("%w%s", meta.ErrRole, strings.TrimPrefix(string(response.Rejection), meta.ErrRole.Error()))
+	case response.Rejection != "":
+		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
+	default:
+		return &response.Snapshot, nil
+	}
+}
+
+func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
+	defer cancel()
+	peer.CloseWith(ctx, conn)
+	request, err := peer.ReadJSON[joinRequest](conn, peer.GreetingBytesMax)
+	if err != nil {
+		return err
+	}
+	if request.Conflict != nil {
+		return n.receiveConflict(from, *request.Conflict, conn)
+	}
+	var response joinResponse
+	if old, found := n.rival(ctx, from, attemptTimeout); found {
+		response.Duplicate, response.Rejection = true, peer.Rejection(fmt.Sprintf("node %d is already running at %s", old.NodeID, old.Address))
+		if old.DirectoryID == from.DirectoryID {
+			response.Rejection += "; " + rehearsalHint
+		}
+		return peer.WriteJSON(conn, response)
+	}
+	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
+		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
+		response.NotFinalized = errors.Is(err, ErrSecurityLevel)
+	}
+	return peer.WriteJSON(conn, response)
+}
+
+// admit adds a node to the cluster once it has been reached at the address that it advertises.
+func (n *Node) admit(ctx context.Context, node peer.Identity, request joinRequest) (raftctl.Snapshot, error) {
+	found, err := n.probe(ctx, node.Address)
+	if err == nil && !sameProcess(found, node) {
+		err = errOtherServer
+	}
+	if err != nil {
+		return raftctl.Snapshot{}, fmt.Errorf("the advertised peer address %s is unreachable from node %d: %w", node.Address, n.id(), err)
+	}
+	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
+		return raftctl.Snapshot{}, err
+	}
+	if request.Protections != nil && *request.Protections != n.announcedProtections() {
+		return raftctl.Snapshot{}, errProtectionsChanged
+	}
+	if request.KeepsSecurity && !n.image().Finalized(meta.FeatureKeptSecurity) {
+		return raftctl.Snapshot{}, ErrSecurityLevel
+	}
+	if request.Preview {
+		return n.quorum.Load().Snapshot(ctx)
+	}
+	n.admitting.Lock()
+	defer n.admitting.Unlock()
+	if err := request.Role.check(n.image(), node.NodeID); err != nil { // first: joining gives up the replicas of the previous directory
+		return raftctl.Snapshot{}, err
+	}
+	if err := n.checkTokensVerified(ctx); err != nil {
+		return raftctl.Snapshot{}, err
+	}
+	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {
+		return raftctl.Snapshot{}, err
+	}
+	command := meta.JoinCluster{
+		ID: node.NodeID, DirectoryID: node.DirectoryID, PeerAddress: node.Address, Voters: request.Voters, KeepLastCopies: !request.DiscardLastCopies,
+	}
+	if _, err := n.attempt(ctx, command); err != nil {
+		return raftctl.Snapshot{}, err
+	}
+	n.log.Info("node joined the cluster", "node", node.NodeID, "address", node.Address)
+	return n.quorum.Load().Snapshot(ctx)
+}

@@ -1,8 +1,0 @@
-//go:build !linux && !darwin && !freebsd
-
-package gather
-
-import "ringlog/doctor"
-
-// gatherLimits finds no limits here.
-func gatherLimits(*doctor.Facts) {}

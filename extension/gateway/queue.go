@@ -1,0 +1,98 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"ringlog/broker"
+	"ringlog/extension"
+	"ringlog/group"
+	"ringlog/group/share"
+	"ringlog/meta"
+)
+
+// Queue workers without a connection. The node that has the request keeps no state:
+//
+//	FetchJobs ──join─────▶ coordinator: one proxy member per topic
+//	          ──lock─────▶ each leader in turn: a lease holds a broker.ShareSession
+//	          ──fetch────▶ that leader: the locked offsets, read like any others
+//	Acknowledge ─settle──▶ leader of the receipt's partition
+
+// jobsMax bounds the jobs of one request.
+const jobsMax = 1000
+
+// worker is who may use a lease.
+type worker struct {
+	Group     string
+	Topic     topicID
+	Principal string
+}
+
+// worker authorizes what ShareGroupHeartbeat, ShareFetch and ShareAcknowledge need.
+func (s *session) worker(groupID, name string) (worker, *broker.Topic, error) {
+	if err := s.admit(); err != nil {
+		return worker{}, nil, err
+	}
+	topic, err := s.groupTopic(meta.OpRead, groupID, name)
+	if err == nil {
+		err = s.security.CheckSubscription(groupID, []string{name})
+	}
+	if err != nil {
+		return worker{}, nil, err
+	}
+	return worker{groupID, topic.ID, s.security.Principal()}, topic, nil
+}
+
+type joinRequest struct{ Group, Topic string }
+
+type membership struct{ Epoch, IntervalMillis int32 }
+
+// join creates the group or keeps its proxy member alive, which blocks resets and deletion as any worker does.
+func (g *Gateway) join(ctx context.Context, groupID, topic string) (membership, error) {
+	var response message[membership]
+	err := g.retry(ctx, func() error {
+		coordinator, err := g.Broker.FindGroupCoordinator(ctx, groupID)
+		if err == nil {
+			response, err = g.calls.join.call(ctx, coordinator.ID, message[joinRequest]{Body: joinRequest{groupID, topic}})
+		}
+		return err
+	})
+	return response.Body, err
+}
+
+func (g *Gateway) serveJoin(ctx context.Context, request message[joinRequest]) (response message[membership], err error) {
+	q := request.Body
+	joined, err := g.Broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
+		GroupID: q.Group, MemberID: share.ProxyMemberPrefix + q.Topic, Epoch: group.JoinEpoch, Names: []string{q.Topic}, ClientID: "http",
+		RinglogWorker: true,
+	})
+	if err != nil {
+		return response, queueError(err)
+	}
+	response.Body = membership{joined.Epoch, joined.HeartbeatIntervalMillis}
+	return response, nil
+}
+
+var queueCodes = [...]struct {
+	err  error
+	code extension.Code
+}{
+	{share.ErrNotHeld, extension.ErrConflict},
+	{share.ErrRenewDisabled, extension.ErrInvalid},
+	{share.ErrSnapshot, extension.ErrStorage},
+	{group.ErrInvalidRequest, extension.ErrInvalid},
+	{group.ErrGroupFull, codeFinal},
+	{group.ErrMembersFull, codeFinal},
+	{broker.ErrShareSessionLimit, codeFinal},
+	{broker.ErrShareUnconfirmed, extension.ErrUnavailable},
+}
+
+// queueError is translate with the errors of share groups.
+func queueError(err error) *extension.Error {
+	for _, row := range queueCodes {
+		if errors.Is(err, row.err) {
+			return fail(row.code, "%v", err)
+		}
+	}
+	return translate(err)
+}

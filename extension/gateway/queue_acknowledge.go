@@ -1,0 +1,124 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/extension"
+	"ringlog/group/share"
+	"ringlog/internal/base/apistats"
+)
+
+// renewalJoinTimeout keeps an unavailable coordinator from holding up a renewal.
+const renewalJoinTimeout = time.Second
+
+// receipt names one delivery of a job.
+type receipt struct {
+	Partition int32
+	Offset    int64
+	Lease     string
+}
+
+const receiptFormat = "%d-%d-%s"
+
+func (r receipt) String() string { return fmt.Sprintf(receiptFormat, r.Partition, r.Offset, r.Lease) }
+
+type settleRequest struct {
+	Worker worker
+	Jobs   []settlement
+}
+
+type settlement struct {
+	Receipt receipt
+	Ack     share.Ack
+}
+
+func parseSettlement(topic *broker.Topic, a extension.Acknowledgement) (s settlement, err error) {
+	r := &s.Receipt
+	if _, err := fmt.Sscanf(a.Receipt, receiptFormat, &r.Partition, &r.Offset, &r.Lease); err != nil || r.String() != a.Receipt || checkPartition(topic, r.Partition) != nil {
+		return s, fmt.Errorf("%.80q is not a receipt of topic %s", a.Receipt, topic.Name)
+	}
+	if a.Outcome < extension.Accept {
+		return s, fmt.Errorf("unknown outcome %d", a.Outcome)
+	}
+	s.Ack = share.Ack{First: r.Offset, Last: r.Offset, Type: share.AckType(a.Outcome), DelayMillis: a.Delay.Milliseconds(), Reason: a.Reason}
+	return s, share.CheckAcks([]share.Ack{s.Ack})
+}
+
+// Acknowledge implements extension.Queues.
+func (s *session) Acknowledge(ctx context.Context, groupID, name string, acks ...extension.Acknowledgement) (results []error, err error) {
+	err = s.do(ctx, apistats.ShareAcknowledge, operationTimeout, func(ctx context.Context) error {
+		w, topic, err := s.worker(groupID, name)
+		if err != nil {
+			return err
+		}
+		if len(acks) > jobsMax {
+			return fail(extension.ErrTooLarge, "a request takes at most %d jobs", jobsMax)
+		}
+		jobs := make([]settlement, len(acks))
+		for i := range acks {
+			if jobs[i], err = parseSettlement(topic, acks[i]); err != nil {
+				return failRecord(i, extension.ErrInvalid, "%v", err)
+			}
+		}
+		results = s.g.settle(ctx, topic, w, jobs)
+		if slices.Contains(results, nil) && slices.ContainsFunc(jobs, func(j settlement) bool { return j.Ack.Type == share.Renew }) {
+			ctx, cancel := context.WithTimeout(ctx, renewalJoinTimeout)
+			defer cancel()
+			_, _ = s.g.join(ctx, groupID, name) // locks do not depend on the membership
+		}
+		return nil
+	})
+	return results, err
+}
+
+// settle sends each job to its leader once. A repeat could not tell its own success from a lost lock.
+func (g *Gateway) settle(ctx context.Context, topic *broker.Topic, w worker, jobs []settlement) []error {
+	results, byLeader := make([]error, len(jobs)), map[int32][]int{}
+	for i, job := range jobs {
+		leader := topic.Partitions[job.Receipt.Partition].Leader
+		byLeader[leader] = append(byLeader[leader], i)
+	}
+	var calls sync.WaitGroup
+	for leader, indexes := range byLeader {
+		calls.Go(func() {
+			request := settleRequest{Worker: w}
+			for _, i := range indexes {
+				request.Jobs = append(request.Jobs, jobs[i])
+			}
+			response, err := g.calls.settle.call(ctx, leader, message[settleRequest]{Body: request})
+			for n, i := range indexes {
+				failure := err
+				if err == nil && response.Body[n] != nil {
+					failure = response.Body[n]
+				}
+				results[i] = public(context.WithoutCancel(ctx), failure)
+			}
+		})
+	}
+	calls.Wait()
+	return results
+}
+
+// serveSettle applies each job on its own, so that one lost lock does not fail the others.
+func (g *Gateway) serveSettle(ctx context.Context, request message[settleRequest]) (response message[[]*extension.Error], err error) {
+	q := &request.Body
+	parts, sessions := make([]broker.ShareAcks, len(q.Jobs)), make([]*broker.ShareSession, len(q.Jobs))
+	for i, job := range q.Jobs {
+		parts[i].Topic, parts[i].Partition, parts[i].Acks = q.Worker.Topic, job.Receipt.Partition, []share.Ack{job.Ack}
+		sessions[i] = g.leases.acknowledge(job.Receipt.Lease, q.Worker, parts[i:i+1])
+	}
+	for i, session := range sessions {
+		if session == nil {
+			parts[i].Err = fail(extension.ErrConflict, "the job was acknowledged already, its lock has expired, or its partition has a new leader")
+		} else {
+			session.AwaitAcknowledged(ctx, parts[i:i+1])
+		}
+		response.Body = append(response.Body, queueError(parts[i].Err))
+	}
+	return response, nil
+}

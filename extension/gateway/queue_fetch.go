@@ -1,0 +1,262 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/broker/admission"
+	"ringlog/extension"
+	"ringlog/frontend/security"
+	"ringlog/group/share"
+	"ringlog/internal/base/apistats"
+)
+
+const (
+	// roundTime is how long a fetch waits at all leaders together before it checks access again. It waits at one at a
+	// time, since giving back surplus jobs would use up their attempts.
+	roundTime = 250 * time.Millisecond
+	// leaderRetryTime is how long a fetch that has found no job tries an unavailable leader, even if it asked to wait less.
+	leaderRetryTime = 5 * time.Second
+	// giveBackTime is how long a cancelled fetch takes, after its wait, to hear from the leader and release its jobs.
+	giveBackTime = 5 * time.Second
+)
+
+type lockRequest struct {
+	Worker            worker
+	Epoch             int32 // of the group
+	Partitions        []int32
+	JobsMax, BytesMax int
+	Wait              time.Duration
+	AuthorizedIndex   uint64 `json:",omitempty"` // see broker.ShareFetch
+}
+
+type lockResult struct {
+	Lease      string
+	LockMillis int32
+	Parts      []lockedPart
+}
+
+type lockedPart struct {
+	Partition int32
+	Bytes     int // of the batches with these offsets
+	Ranges    []share.Acquired
+}
+
+// FetchJobs implements extension.Queues.
+func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use func(extension.Job) error) error {
+	d := delivery{session: s, use: use}
+	r.Wait = min(max(r.Wait, 0), readWaitMax)
+	err := s.do(ctx, apistats.ShareFetch, r.Wait+operationTimeout, func(ctx context.Context) (err error) {
+		if r.JobsMax < 1 || r.JobsMax > jobsMax {
+			return fail(extension.ErrInvalid, "a fetch takes 1 to %d jobs, not %d", jobsMax, r.JobsMax)
+		}
+		if d.topic, d.locked, err = s.lockJobs(ctx, r); err == nil { // access may have been revoked during the wait
+			_, _, err = s.worker(r.Group, r.Topic)
+		}
+		return err
+	})
+	for i := 0; err == nil && i < len(d.locked.Parts); i++ {
+		err = d.deliver(ctx, &d.locked.Parts[i])
+	}
+	return err
+}
+
+// lockJobs returns an empty result only if every leader has responded.
+func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *broker.Topic, locked lockResult, err error) {
+	request := lockRequest{JobsMax: r.JobsMax, BytesMax: s.security.FetchBytesMax(s.clientID, pageBytesMax)}
+	waiting, cancel := s.untilInputEnds(ctx)
+	defer cancel()
+	round := ctx // the first round does not wait, so it also serves a client that has finished sending
+	for began, rejoin := time.Now(), (time.Time{}); ; {
+		request.AuthorizedIndex = s.g.Broker.Image().Index
+		if request.Worker, topic, err = s.worker(r.Group, r.Topic); err == nil {
+			err = s.security.Spend(security.FetchRate, s.clientID, 0)
+		}
+		if err == nil && time.Now().After(rejoin) {
+			var m membership
+			m, err = s.g.join(ctx, r.Group, r.Topic)
+			request.Epoch, rejoin = m.Epoch, time.Now().Add(time.Duration(m.IntervalMillis)*time.Millisecond)
+		}
+		if err != nil {
+			return nil, locked, err
+		}
+		locked, err = s.g.lockRound(round, topic, request)
+		pause, limit := time.Duration(0), r.Wait
+		if err != nil {
+			pause, limit = retryPauseMax, max(r.Wait, leaderRetryTime)
+		}
+		if len(locked.Parts) > 0 || err != nil && !retriable(err) || time.Since(began) >= limit {
+			return topic, locked, err
+		}
+		if r.Wait > 0 {
+			if s.inputEnded() {
+				return nil, locked, errInputEnded
+			}
+			round = waiting
+		}
+		if err := s.g.sleep(ctx, pause); err != nil {
+			return nil, locked, err
+		}
+		request.Wait = min(r.Wait-time.Since(began), roundTime)
+	}
+}
+
+// lockRound asks the leaders in random order until one has jobs. They share request.Wait.
+func (g *Gateway) lockRound(ctx context.Context, topic *broker.Topic, request lockRequest) (locked lockResult, failure error) {
+	var leaders []int32
+	led := map[int32][]int32{}
+	for _, p := range rand.Perm(len(topic.Partitions)) {
+		leader := topic.Partitions[p].Leader
+		if led[leader] = append(led[leader], int32(p)); len(led[leader]) == 1 {
+			leaders = append(leaders, leader)
+		}
+	}
+	request.Wait = max(request.Wait/time.Duration(len(leaders)), retryPauseMin) // a leader serves one fetch of a partition at a time
+	for _, leader := range leaders {
+		if g.draining.Err() != nil {
+			return lockResult{}, errStopping
+		}
+		if ctx.Err() != nil {
+			return lockResult{}, ctx.Err()
+		}
+		request.Partitions = led[leader]
+		response, err := g.lockAt(ctx, topic, leader, request)
+		if err == nil && len(response.Body.Parts) > 0 {
+			return response.Body, nil
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return lockResult{}, failure
+}
+
+// lockAt waits at the leader if a connection for that is free, and otherwise here.
+func (g *Gateway) lockAt(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (message[lockResult], error) {
+	if leader != g.Broker.NodeID() {
+		if waits := g.forwarding.to(leader).waits; waits.tryTake() {
+			defer waits.give()
+			return g.lockAtPeer(ctx, topic, leader, request)
+		}
+		if err := g.sleep(ctx, request.Wait); err != nil {
+			return message[lockResult]{}, err
+		}
+		request.Wait = retryPauseMin
+	}
+	return g.calls.lock.call(ctx, leader, message[lockRequest]{Body: request})
+}
+
+// lockAtPeer waits at another node. That node does not learn of a cancellation and may still lock jobs, so the call
+// goes on and releases them.
+func (g *Gateway) lockAtPeer(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (message[lockResult], error) {
+	calling, cancel := context.WithCancel(g.closing)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(request.Wait+giveBackTime, cancel) })()
+	response, err := g.calls.lock.forward(calling, leader, message[lockRequest]{Body: request})
+	if err != nil || ctx.Err() == nil {
+		return response, err
+	}
+	var jobs []settlement
+	for _, part := range response.Body.Parts {
+		for _, a := range part.Ranges {
+			for offset := a.First; offset <= a.Last; offset++ {
+				release := share.Ack{First: offset, Last: offset, Type: share.AckType(extension.Release), DelayMillis: 1} // no back-off
+				jobs = append(jobs, settlement{receipt{part.Partition, offset, response.Body.Lease}, release})
+			}
+		}
+	}
+	g.settle(calling, topic, request.Worker, jobs) // after a failure, the locks expire
+	return message[lockResult]{}, ctx.Err()
+}
+
+func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (response message[lockResult], err error) {
+	q, result := &request.Body, &response.Body
+	l, err := g.leases.take(g.Broker, leaseKey{q.Worker, q.Epoch})
+	if err != nil {
+		return response, queueError(err)
+	}
+	fetch := broker.ShareFetch{RecordsMax: q.JobsMax, BytesMax: q.BytesMax, Exact: true, Wait: q.Wait, AuthorizedIndex: q.AuthorizedIndex}
+	for _, p := range q.Partitions {
+		fetch.Partitions = append(fetch.Partitions, broker.SharePartition{Topic: q.Worker.Topic, Partition: p})
+	}
+	records, jobs := l.session.Fetch(ctx, fetch), int64(0)
+	defer records.Release()
+	for _, part := range records.Parts {
+		if err = cmp.Or(err, part.Err); len(part.Acquired) > 0 {
+			result.Parts = append(result.Parts, lockedPart{part.Partition, part.Bytes, part.Acquired})
+		}
+		for _, a := range part.Acquired {
+			jobs += a.Last - a.First + 1
+		}
+	}
+	result.LockMillis = l.session.LockMillis()
+	if result.Lease = g.leases.grant(l, jobs); jobs == 0 && err != nil {
+		return response, queueError(err)
+	}
+	if jobs == 0 && records.Reauthorize {
+		return response, fail(extension.ErrUnavailable, "the metadata has changed since the request was authorized")
+	}
+	return response, nil
+}
+
+// delivery reads the records of locked jobs, one page at a time.
+type delivery struct {
+	*session
+	topic  *broker.Topic
+	locked lockResult
+	use    func(extension.Job) error
+	// failed is an error that further reads would meet too.
+	failed error
+}
+
+// deliver calls use for every locked offset of a partition.
+func (d *delivery) deliver(ctx context.Context, part *lockedPart) error {
+	var holding admission.Holding
+	defer d.g.Memory.Give(&holding)
+	var page extension.Page
+	for _, a := range part.Ranges {
+		for offset := a.First; offset <= a.Last; offset++ {
+			job := extension.Job{Record: extension.Record{Offset: offset}, Partition: part.Partition, DeliveryCount: int(a.Count),
+				Receipt: receipt{part.Partition, offset, d.locked.Lease}.String(), Lock: time.Duration(d.locked.LockMillis) * time.Millisecond}
+			if offset >= page.Next {
+				d.g.Memory.Give(&holding)
+				page, job.Err = d.readFrom(ctx, part, offset, &holding)
+			}
+			if i, found := slices.BinarySearchFunc(page.Records, offset, func(r extension.Record, offset int64) int { return cmp.Compare(r.Offset, offset) }); found {
+				job.Record = page.Records[i]
+			} else if job.Err == nil {
+				job.Err = fail(extension.ErrNotFound, "there is no readable record at offset %d", offset)
+			}
+			if err := d.use(job); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (d *delivery) readFrom(ctx context.Context, part *lockedPart, offset int64, holding *admission.Holding) (page extension.Page, err error) {
+	if d.failed != nil {
+		return page, d.failed
+	}
+	// The group's isolation level has chosen the offsets. Only tiered storage makes the fetch wait.
+	request := fetchRequest{Topic: d.topic.ID, Partition: part.Partition, Offset: offset, Wait: fetchWaitMax, BytesMax: min(part.Bytes, pageBytesMax), Uncommitted: true, Probe: d.conn != nil}
+	limits := pageLimits{pageBytesMax, int(part.Ranges[len(part.Ranges)-1].Last - offset + 1)}
+	err = public(ctx, d.g.run(ctx, operationTimeout, func(ctx context.Context) (err error) {
+		page, err = d.readPage(ctx, d.topic, request, limits, holding, func(bytes int) error {
+			d.security.Owe(security.FetchRate, d.clientID, float64(bytes)) // the jobs are already locked
+			return nil
+		})
+		return err
+	}))
+	if err == nil && page.Next <= offset {
+		err = fail(extension.ErrUnavailable, "offset %d could not be read in time", offset)
+	}
+	if errors.Is(err, extension.ErrUnavailable) {
+		d.failed = err
+	}
+	return page, err
+}

@@ -1,0 +1,138 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"ringlog/extension"
+	"ringlog/record/recordjson"
+)
+
+// controlBytesMax bounds the bodies that encoding/json decodes.
+const controlBytesMax = 1 << 20
+
+func strictDecoder(text []byte) *json.Decoder {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	return decoder
+}
+
+// decodeBody reads a JSON body strictly.
+func decodeBody[T any](x *exchange) (value T, err error) {
+	err = x.withBody(func(body []byte) error {
+		if len(body) > controlBytesMax {
+			return fail(extension.ErrTooLarge, "the body is larger than %d bytes", controlBytesMax)
+		}
+		body, err := withoutBOM(body)
+		if err != nil {
+			return err
+		}
+		decoder := strictDecoder(body)
+		err = decoder.Decode(&value)
+		if failure, ok := errors.AsType[*extension.Error](err); ok {
+			return failure
+		}
+		if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return invalid("field %.64q cannot be a JSON %.64s", mismatch.Field, mismatch.Value)
+		} else if err != nil {
+			return invalid("malformed body: %.200v", err)
+		}
+		if _, err := decoder.Token(); err != io.EOF {
+			return invalid("malformed body: data follows the JSON object")
+		}
+		return nil
+	})
+	return value, err
+}
+
+func (x *exchange) listTopics() error {
+	names, err := x.session.Topics(x.ctx)
+	if err != nil {
+		return err
+	}
+	return respond(x, http.StatusOK, map[string][]string{"topics": append([]string{}, names...)})
+}
+
+func (x *exchange) describeTopic() error {
+	type partition struct {
+		Partition int     `json:"partition"`
+		Leader    int32   `json:"leader"`
+		Replicas  []int32 `json:"replicas"`
+		InSync    []int32 `json:"in_sync"`
+	}
+	topic := struct {
+		Name       string      `json:"name"`
+		Partitions []partition `json:"partitions"`
+	}{Name: x.r.PathValue("topic")}
+	partitions, err := x.session.Partitions(x.ctx, topic.Name)
+	if err != nil {
+		return err
+	}
+	for i, p := range partitions {
+		topic.Partitions = append(topic.Partitions, partition{i, p.Leader, p.Replicas, append([]int32{}, p.InSync...)})
+	}
+	return respond(x, http.StatusOK, topic)
+}
+
+func (x *exchange) createTopic() error {
+	request, err := decodeBody[struct {
+		Name              string                     `json:"name"`
+		Partitions        int32                      `json:"partitions"`
+		ReplicationFactor int16                      `json:"replication_factor"`
+		Configs           map[string]json.RawMessage `json:"configs"`
+	}](x)
+	if err != nil {
+		return err
+	}
+	config := extension.TopicConfig{Partitions: request.Partitions, ReplicationFactor: request.ReplicationFactor, Configs: map[string]string{}}
+	for name, raw := range request.Configs {
+		composite := raw[0] == '{' || raw[0] == '['
+		value, err := recordjson.NewScanner(raw, recordjson.Limits{}).Content()
+		if err != nil || value == nil || composite {
+			return invalid("configs: %.64q must be a string, number or boolean", name)
+		}
+		config.Configs[name] = string(value)
+	}
+	if err := x.session.CreateTopic(x.ctx, request.Name, config); err != nil {
+		return err
+	}
+	x.w.Header().Set("Location", "/v1/topics/"+request.Name)
+	return respond(x, http.StatusCreated, map[string]string{"name": request.Name})
+}
+
+func (x *exchange) committed() error {
+	positions, err := x.session.Committed(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"))
+	if err != nil {
+		return err
+	}
+	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
+}
+
+func (x *exchange) commit() error {
+	request, err := decodeBody[struct {
+		Offsets []struct {
+			Partition *int32 `json:"partition"`
+			Offset    *int64 `json:"offset"`
+		} `json:"offsets"`
+	}](x)
+	if err != nil {
+		return err
+	}
+	if len(request.Offsets) == 0 {
+		return invalid("the body has no offsets")
+	}
+	var positions []extension.Position
+	for i, p := range request.Offsets {
+		if p.Partition == nil || p.Offset == nil {
+			return invalid("entry %d of offsets needs a partition and an offset", i)
+		}
+		positions = append(positions, extension.Position{Partition: *p.Partition, Offset: *p.Offset})
+	}
+	if err := x.session.Commit(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"), positions...); err != nil {
+		return err
+	}
+	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
+}

@@ -1,0 +1,128 @@
+package replication
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"ringlog/meta"
+	"ringlog/replication/salvage"
+)
+
+// At feature level 2 there are no reviews. Absent replicas and the losers of an election are uncompared: they ask for a
+// comparison before they truncate, and a suffix that would be set aside stays as a dispute for the operator. A verdict
+// cannot say why it dismisses a replica, so that replica sets aside whatever it then truncates. One with two witnesses
+// is dismissed only after it has disputed its suffix, so that the metadata remembers this across a restart.
+
+// insistAfter is how long an uncompared follower waits to be dismissed before it disputes its whole suffix.
+const insistAfter = 5 * time.Second
+
+// disputeTruncation reports whether the log must keep its records from offset on although the leader lacks them:
+// they are committed, or this log was not compared when the leader was elected. The checkpointed high watermark
+// trails the real one, so only the comparison protects the newest acknowledged records.
+func (p *partition) disputeTruncation(offset int64) bool {
+	n, s := p.node, &p.state
+	compared, reviewing := n.image.Finalized(meta.FeatureComparedElections), n.image.Finalized(meta.FeatureReviewedReplicas)
+	if p.relaxed && !compared || !reviewing && p.meta.Overrules(s.Epochs.Last()) {
+		return false
+	}
+	end, uncompared := max(offset, s.HighWatermark), slices.Contains(p.meta.Uncompared, n.options.NodeID)
+	if p.missedByComparison() {
+		uncompared, p.unmatched = true, cmp.Or(p.unmatched, new(meta.Review))
+	}
+	if compared && s.Epochs.Last() > p.meta.LeaderEpoch || reviewing && p.doubtsLastEpoch() { // written in another history
+		end = s.Next
+	}
+	if end == offset && !uncompared {
+		return false
+	}
+	alarming := end > offset
+	if _, asked := p.ownDispute(); uncompared && asked {
+		if p.insistAt = cmp.Or(p.insistAt, n.now+insistAfter); n.now >= p.insistAt {
+			end, alarming = s.Next, alarming || n.now >= p.insistAt+insistAfter // it may still be dismissed
+		}
+	}
+	if alarming && n.now >= p.complainAt && !reviewing {
+		p.complainAt = n.now + faultRetry
+		remedy := "run ringlog cluster status"
+		if !compared {
+			remedy = "run ringlog cluster upgrade finalize, then ringlog cluster status"
+		}
+		n.options.Logger.Error("the leader lacks committed records that this replica holds; not truncating", "topic", p.topic,
+			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", end-1, "remedy", remedy)
+	}
+	if compared {
+		p.dispute(offset, end)
+	}
+	p.backoff = retryMax
+	p.retry() // the next attempt repeats a report that was lost
+	return true
+}
+
+// missedByComparison reports whether the leader may have been elected by comparing another copy of this log, as when the
+// broker ran on a snapshot until its disk came back. The skipped epochs show such an election.
+func (p *partition) missedByComparison() bool {
+	image, last := p.node.image, p.state.Epochs.Last()
+	accepted := image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(last)
+	dispute, asked := p.ownDispute()
+	pending := !p.shown || asked && !dispute.Committed() // a survey may end without a verdict
+	return pending && !accepted && image.Finalized(meta.FeatureComparedElections) && MayHaveMissedElection(p.meta, last)
+}
+
+// MayHaveMissedElection reports whether the epochs skipped since a log's last one leave room for a compared or unclean election.
+func MayHaveMissedElection(p *meta.Partition, lastEpoch int32) bool {
+	return p.LeaderEpoch-lastEpoch >= epochSkipMin
+}
+
+func (p *partition) ownDispute() (meta.Dispute, bool) {
+	if at := slices.IndexFunc(p.meta.Disputes, func(d meta.Dispute) bool { return d.Broker == p.node.options.NodeID }); at >= 0 {
+		return p.meta.Disputes[at], true
+	}
+	return meta.Dispute{}, false
+}
+
+// unreviewedSalvage reports whether a truncation that is not disputed must set the records aside. At the level without
+// reviews, a verdict cannot say whether it has proved them uncommitted. The dispute that it leaves outlasts a restart.
+// With reviews, a restore may have brought back what an earlier one had set aside, and the metadata no longer shows that.
+func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
+	switch image := p.node.image; {
+	case !image.Finalized(meta.FeatureComparedElections):
+		return "", false
+	case image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(p.state.Epochs.Last()):
+		return salvage.ReasonUncleanElection, true
+	case image.Finalized(meta.FeatureReviewedReplicas):
+		return salvage.ReasonUncommitted, p.meta.MayLackRecordsOf(p.state.Epochs.Last())
+	case p.meta.Overrules(p.state.Epochs.Last()):
+		return salvage.ReasonUncleanElection, true
+	}
+	dispute, _ := p.ownDispute()
+	return salvage.ReasonUncommitted, p.unmatched != nil || dispute.Committed()
+}
+
+// settleDoubts runs when the leader has confirmed that this log is a prefix of its own.
+func (p *partition) settleDoubts() {
+	p.unmatched, p.unreplicatedFailures, p.shown = nil, 0, true
+	p.node.setDoubt(p.replica.ID, false)
+	if dispute, _ := p.ownDispute(); dispute.Committed() {
+		p.dispute(p.state.Next, p.state.Next)
+	}
+}
+
+// dispute reports that the log keeps the offsets [from, to), unless the metadata says so already.
+func (p *partition) dispute(from, to int64) {
+	n := p.node
+	dispute := meta.Dispute{Broker: n.options.NodeID, From: from, To: to, LastEpoch: p.state.Epochs.Last()}
+	if !slices.Contains(p.meta.Disputes, dispute) && len(n.disputes) < commandItemsMax {
+		n.disputes = append(n.disputes, meta.DisputeReport{Topic: p.key.topic, Partition: p.key.id, LeaderEpoch: p.meta.LeaderEpoch, Dispute: dispute})
+	}
+}
+
+// reportDisputes sends the queued reports in one command.
+func (n *Node) reportDisputes() {
+	if len(n.disputes) == 0 || n.disputing {
+		return
+	}
+	command := meta.ReportDisputes{BrokerEpoch: n.options.BrokerEpoch, Reports: n.disputes}
+	n.disputes, n.disputing = nil, true
+	n.options.Propose(command, func(meta.Result, error) { n.post(eventFunc(func() { n.disputing = false })) })
+}

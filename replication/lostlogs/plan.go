@@ -1,0 +1,91 @@
+package lostlogs
+
+import (
+	"fmt"
+	"slices"
+
+	"ringlog/internal/adminwire"
+	"ringlog/meta"
+)
+
+// New records start at a multiple of offsetStep, at least offsetMargin above all that is known of the lost ones. An
+// offset that was used again would make a consumer skip the new record, or a sink take it for a duplicate.
+const offsetStep, offsetMargin = 1_000_000_000, 100_000_000
+
+// ShouldRecord reports whether a log that ends at end has grown so far beyond what the metadata knows that a replacement
+// might soon use its offsets again.
+func ShouldRecord(p *meta.Partition, end int64) bool { return end-p.Reached >= offsetMargin/2 }
+
+// NextOffsetMax bounds Request.NextOffset. Every 2^30 offsets of a gap take a segment.
+const NextOffsetMax = 1 << 44
+
+// Plan decides about one partition from the responses of the brokers. It reports false if the partition needs no
+// acceptance, because a usable replica leads or is about to.
+func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) (plan Partition, needed bool) {
+	plan = Partition{Topic: topic.Name, Partition: p.ID}
+	var best, usable *Replica
+	knownEnd := p.Reached
+	unseen := slices.Clone(p.Replicas)
+	for i := range responses {
+		replica := &responses[i]
+		plan.Groups, knownEnd = append(plan.Groups, replica.Groups...), max(knownEnd, replica.CommittedMax)
+		if log, hosted := p.Log(replica.Broker); !hosted || log.ID.String() != replica.Log || replica.State == StateOffline {
+			continue
+		}
+		unseen = slices.DeleteFunc(unseen, func(id int32) bool { return id == replica.Broker })
+		knownEnd = max(knownEnd, replica.KnownEnd)
+		plan.Pending, plan.BytesDone = plan.Pending || replica.Pending, plan.BytesDone+replica.BytesDone
+		switch {
+		case replica.State == StateLost:
+			if replica.Error != "" {
+				plan.Error = fmt.Sprintf("broker %d cannot read its log: %s", replica.Broker, replica.Error)
+			}
+			best = moreComplete(best, replica)
+		case slices.Contains(p.ISR, replica.Broker) || slices.Contains(p.ELR, replica.Broker):
+			return plan, false
+		default:
+			usable = moreComplete(usable, replica)
+		}
+	}
+	if best == nil {
+		return plan, false
+	}
+	slices.Sort(plan.Groups)
+	plan.Broker, plan.Log, plan.Cause, plan.Remains, plan.KnownEnd = best.Broker, best.Log, best.Cause, best.Remains, knownEnd
+	switch {
+	case plan.Pending || plan.Error != "":
+	case slices.Contains(unseen, p.Leader):
+		plan.Error = fmt.Sprintf("its leader, broker %d, cannot be inspected; try again when it is up with all its disks, or fenced", p.Leader)
+	case len(unseen) > 0 && !r.Partial:
+		plan.Error = fmt.Sprintf("the replicas on brokers %v cannot be inspected and may be intact; start them with all their disks, or add --partial", unseen)
+	case usable != nil && usable.Kept() > 0 && moreComplete(usable, best) == usable:
+		plan.Error = fmt.Sprintf("the replica on broker %d has more; run ringlog cluster elect --unclean %s", usable.Broker, adminwire.Operands(topic.Name))
+	default:
+		plan.Token, plan.NextOffset = best.Token, nextOffset(topic, plan.Remains, r.NextOffset)
+	}
+	return plan, true
+}
+
+// moreComplete returns the replica that reaches further, or a if they are equal. a may be nil.
+func moreComplete(a, b *Replica) *Replica {
+	switch {
+	case a == nil, a.Kept() == 0 && b.Kept() > 0:
+		return b
+	case b.Kept() > 0 && (b.End > a.End || b.End == a.End && b.Kept() > a.Kept()):
+		return b
+	}
+	return a
+}
+
+// nextOffset leaves no gap in a mirrored partition, whose offsets are the source's, or in an internal one. The
+// offsets topic gets a gap of one offset, which tells its coordinators of the loss.
+func nextOffset(topic *meta.Topic, r Remains, least int64) int64 {
+	if topic.Name == meta.OffsetsTopic {
+		return r.End + 1
+	}
+	if topic.ReadOnly() || topic.Internal {
+		return r.End
+	}
+	known := min(r.KnownEnd, r.End+NextOffsetMax) // a client can commit any number
+	return max(least, (known+offsetMargin+offsetStep-1)/offsetStep*offsetStep)
+}

@@ -1,0 +1,45 @@
+package lint
+
+import (
+	"fmt"
+	"go/ast"
+	"slices"
+	"strings"
+)
+
+// consoleReads are the methods of the broker, and the requests of package group, that the console may use.
+var consoleReads = strings.Fields(`
+	AwaitIndex BackgroundPace CopySourcesIndex DeadJobs Defaults DescribeQueue Image ListClients ListOffset ListStableOffset ListTransactions LogStart NewFetch NodeID Quorum Salvage ShareConfirmation
+	StartFetchOffsets Status TierStatus Topic TopicByID Version
+	Describe DescribeConsumerGroup DescribeStreamsGroup List OffsetFetchGroup`)
+
+// checkConsole keeps the console from changing anything except through the gateway.
+func checkConsole(t *Tree) (findings []Finding) {
+	reader := newTypeReader(t)
+	for _, f := range t.Go {
+		if f.Package != "admin/console" || f.Test {
+			continue
+		}
+		typeName := func(e ast.Expr) string { return strings.TrimPrefix(fmt.Sprint(reader.typeOf(f, e)), "*") }
+		ast.Inspect(f.Syntax, func(node ast.Node) bool {
+			used := ""
+			switch node := node.(type) {
+			case *ast.SelectorExpr:
+				if typeName(node.X) == t.Module+"/broker.Broker" {
+					used = node.Sel.Name
+				}
+			case *ast.CompositeLit:
+				if name, ok := strings.CutPrefix(typeName(node), t.Module+"/group."); ok {
+					used = name
+				}
+			}
+			if used != "" && !slices.Contains(consoleReads, used) {
+				findings = append(findings, Finding{Path: f.Path, Line: t.line(node.Pos()),
+					Breach: "the console must not use " + used,
+					Remedy: "make the change in a method of gateway.Operator; if it changes nothing, add it to consoleReads in test/lint/console.go"})
+			}
+			return true
+		})
+	}
+	return findings
+}

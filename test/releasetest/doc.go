@@ -1,0 +1,30 @@
+// Package releasetest fails when a change breaks users of a release: its commands, flags, settings, JSON fields,
+// routes, metrics, native protocol or stored data, or a rolling upgrade from it. Of the Go API, it keeps the names that
+// the previous release's manual and examples show.
+//
+// Each directory in testdata describes the commit that it is named after. To record one for a new release, add
+// the commit to releases and levels, make it the previous release, create its directory and run:
+//
+//	go test ./test/releasetest -run 'GoAPI|Names|Opens|Session' -args -record=COMMIT
+//
+// Then delete api.gz and api-names.txt of the release before it.
+// The transcripts of the native protocol are written, not recorded; that command checks them against the release.
+//
+// The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier
+// upgrades from the previous release, and the long tier from each one that has clusters. A test that needs what only
+// an older release does names that release, and so runs in the long tier.
+//
+// The routes are those of the admin port, the console and the HTTP frontend. Each release's data was both stopped and
+// killed. The newer fixtures have two disks, an interrupted move, staged records, a queue, a mirror and a dedicated
+// controller. The cluster of 952a6aa was stopped during a metadata conflict, with pending markers and Kerberos state.
+// The quick tier checks the contents of every fixture, and goes on to restart, finalize and use one standalone and one
+// cluster fixture of each release. The cluster fixtures need loopback ports 9700 to 9899.
+// From 6683c24f on, testdata/storewriter also writes directories with the release's engine/store.
+//
+// The rolling upgrade runs under load and ends with finalization; the long tier also rolls back and forward again.
+// Meanwhile the two versions call each other for transactions, queues, forwarded HTTP requests, the console, lag and
+// mirrors. The long tier also runs the tests that need the binary of 6d14751 (level 2) or 952a6aa (level 3).
+// A standalone broker is also killed under load, after which the release must serve every acknowledged record.
+//
+// The tests also type-check the module for macOS and arm64, and in the long tier for FreeBSD.
+package releasetest

@@ -1,0 +1,12 @@
+package sim
+
+import (
+	"testing"
+
+	"ringlog/test/kit/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.AvoidHugePages()
+	m.Run()
+}
