@@ -14,6 +14,7 @@ type Rule struct {
 // rules are all rules, in the order in which they are reported.
 var rules = []Rule{
 	{"parse", func(t *Tree) []Finding { return t.Broken }},
+	{"layers", checkLayers},
 	{"arrows", checkArrows},
 	{"libraries", checkLibraries},
 	{"pure", checkPure},
