@@ -53,4 +53,6 @@
 // of more than 64 KiB, goes on in one of a few checkers, in the order of its
 // connection ([Sequence]). Apply belongs to the goroutine of
 // one subscription. Everything else may wait and takes a context.
+//
+// This package is implementation, and can change in any release.
 package broker

@@ -1,5 +1,7 @@
 // Package cluster runs a broker's membership in a cluster: it founds or joins one, carries raft over the peer
 // transport, sends heartbeats, and drives package controller while this node leads the quorum.
+//
+// This package is implementation, and can change in any release.
 package cluster
 
 import (

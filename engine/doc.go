@@ -73,4 +73,6 @@
 //
 // How the files look is written in packages segment and journal, what decides in
 // packages plan and writepolicy, how disks behave in package disk.
+//
+// This package is implementation, and can change in any release.
 package engine

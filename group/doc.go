@@ -19,4 +19,6 @@
 // A machine belongs to the goroutine of package coord's runtime that calls it. Requests and answers are
 // handed over: whoever made one does not touch it again. Configuration and image never change
 // after they were handed in.
+//
+// This package is implementation, and can change in any release.
 package group

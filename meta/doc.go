@@ -33,4 +33,6 @@
 //
 // Commands and snapshots are framed by [AppendCommand] and [AppendImage]; see
 // encoding.go for the bytes.
+//
+// This package is implementation, and can change in any release.
 package meta

@@ -20,4 +20,6 @@
 //
 // Errors in replies are counted by name and make the run fail: a rate of
 // refused requests is not a rate.
+//
+// This package is implementation, and can change in any release.
 package perf

@@ -19,4 +19,6 @@
 // One bbolt file, metadata.db, holds identity, hard state, log and snapshot;
 // store.go has the layout. A file that is damaged, empty, of another cluster or broker, or
 // of a newer version is refused; it is never replaced by an empty one.
+//
+// This package is implementation, and can change in any release.
 package raftctl

@@ -3,6 +3,8 @@
 // A Node makes all decisions for its share of a broker's partitions. It has no goroutine, socket or clock: its owner passes in images, frames
 // and the time, and it drives the engine through non-blocking calls, so a simulation can run it on an engine.Stepper.
 // A Service runs one Node per shard over real connections. See docs/internals/replication.md.
+//
+// This package is implementation, and can change in any release.
 package replication
 
 import (

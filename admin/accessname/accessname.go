@@ -1,5 +1,7 @@
 // Package accessname rejects the names in a new ACL or quota that would not match what they seem to. Brokers accept
 // such names, as Kafka's do, so the commands and the console check them first. A deletion takes any name.
+//
+// This package is implementation, and can change in any release.
 package accessname
 
 import (

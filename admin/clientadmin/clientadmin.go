@@ -1,4 +1,6 @@
 // Package clientadmin gathers the clients of all brokers over the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package clientadmin
 
 import (

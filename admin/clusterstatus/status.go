@@ -1,4 +1,6 @@
 // Package clusterstatus gathers the facts for package health through the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package clusterstatus
 
 import (

@@ -4,6 +4,8 @@
 // Results are not filtered by ACLs. They are cached briefly and shared between callers, who must not modify them.
 // Every result names the brokers that it lacks. The types of queries are exchanged as JSON between releases: add fields,
 // and change none.
+//
+// This package is implementation, and can change in any release.
 package clusterview
 
 import (

@@ -3,6 +3,8 @@
 // Each entry of pages has a function that authorizes a request and returns its data, and a template of the same name.
 // The node that has the HTTP request checks the ACLs, then asks leaders and coordinators through the queries in Console.
 // Changes go through a gateway.Operator, which authorizes and charges them.
+//
+// This package is implementation, and can change in any release.
 package console
 
 import (

@@ -1,4 +1,6 @@
 // Package disks inspects the data directories of brokers through the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package disks
 
 import (

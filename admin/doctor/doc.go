@@ -12,4 +12,6 @@
 // A fact that could not be found out is its type's zero value, and a rule that
 // needs it says nothing: doctor must be of use in a container that hides
 // half of /proc. What is unknown and matters is a finding of its own.
+//
+// This package is implementation, and can change in any release.
 package doctor

@@ -1,6 +1,8 @@
 // Package drill runs a recorded workload on a local cluster of its own while
 // faults are applied, and then checks what survived. `ringlog drill`, the
 // cluster fault tests and tools/chaos share it.
+//
+// This package is implementation, and can change in any release.
 package drill
 
 import (

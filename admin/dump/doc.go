@@ -18,4 +18,6 @@
 //
 // While a broker writes, what is read is of several moments: Options.Live then takes for
 // a note what only a directory at rest can be blamed for.
+//
+// This package is implementation, and can change in any release.
 package dump

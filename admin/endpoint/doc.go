@@ -19,4 +19,6 @@
 // known even with AllowRemote, other sites can only link to pages, and Options.ProtectStrict decides on access.
 //
 // With Options.Identify, a request without a login gets no name of a topic or group: see Anonymous.
+//
+// This package is implementation, and can change in any release.
 package endpoint

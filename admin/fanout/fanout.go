@@ -1,4 +1,6 @@
 // Package fanout sends a request to every broker over the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package fanout
 
 import (

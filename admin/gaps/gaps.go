@@ -1,4 +1,6 @@
 // Package gaps asks a partition's leader to give up the offsets that no copy has.
+//
+// This package is implementation, and can change in any release.
 package gaps
 
 import (

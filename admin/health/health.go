@@ -3,6 +3,8 @@
 //
 // A new kind of problem is a row of Rules, the fact that the row reads, and a row in docs/troubleshooting.md.
 // Its summary names the cause that is known, its remedy has one command, and everything else belongs in its doc section.
+//
+// This package is implementation, and can change in any release.
 package health
 
 import (

@@ -4,6 +4,8 @@
 // No broker knows a consumer's auto.offset.reset, so the records of a partition without a commit may be backlog or may
 // have been skipped. They are never counted as lag, and never taken as consumed: while there are any, the drain time is
 // unknown and the verdict is not "consuming". They are a problem only with evidence that the group is behind.
+//
+// This package is implementation, and can change in any release.
 package lagverdict
 
 import (

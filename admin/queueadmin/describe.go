@@ -1,4 +1,6 @@
 // Package queueadmin describes work queues (share groups) and re-drives their dead letters through the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package queueadmin
 
 import (

@@ -1,4 +1,6 @@
 // Package quotafetch sends single Fetch requests for tools that need one batch, and are not consumers.
+//
+// This package is implementation, and can change in any release.
 package quotafetch
 
 import (

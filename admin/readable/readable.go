@@ -3,6 +3,8 @@
 // Such a leader rejects ListOffsets with OFFSET_NOT_AVAILABLE, because a successor may have committed more, but it still
 // serves the records that it knows to be committed. The offsets from this package are lower bounds. They suit commands
 // that print, and must not decide a reset, a trim or a lag.
+//
+// This package is implementation, and can change in any release.
 package readable
 
 import (

@@ -1,5 +1,7 @@
 // Package rebalance plans replica moves and runs them through Kafka's admin APIs. The state of a move lives in the
 // cluster, so a plan made after an interruption continues the previous one.
+//
+// This package is implementation, and can change in any release.
 package rebalance
 
 import (

@@ -1,4 +1,6 @@
 // Package recordline has the JSON line in which consume, dump and exports print a record.
+//
+// This package is implementation, and can change in any release.
 package recordline
 
 import (

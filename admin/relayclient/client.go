@@ -1,5 +1,7 @@
 // Package relayclient makes a Kafka client that opens no socket: a function carries each request to a broker by its id.
 // The console runs the code of the command-line tools on it.
+//
+// This package is implementation, and can change in any release.
 package relayclient
 
 import (

@@ -4,6 +4,8 @@
 // limits.go compares the two and keeps the limits that become stricter. count.go asks the leaders how many records
 // are past those limits. Counts are estimates, because logs are deleted in whole segments. A count that fails is
 // reported as a loss of unknown size.
+//
+// This package is implementation, and can change in any release.
 package retention
 
 import (

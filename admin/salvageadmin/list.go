@@ -3,6 +3,8 @@
 // A record is identified by its partition, leader epoch, offset and a checksum of its content, so copies on several
 // followers count once. A replay stores no position: each replayed record names its origin in a header, and a replay
 // first reads its target to learn which records are there already.
+//
+// This package is implementation, and can change in any release.
 package salvageadmin
 
 import (

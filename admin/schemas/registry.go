@@ -1,5 +1,7 @@
 // Package schemas converts Avro, Protobuf and JSON Schema records to and from JSON, with schemas from a registry that has
 // Confluent's HTTP API. Records and schemas are untrusted: size, nesting and output are bounded.
+//
+// This package is implementation, and can change in any release.
 package schemas
 
 import (

@@ -1,5 +1,7 @@
 // Package search decodes keys and values, and selects records by text and by CEL expressions. The console and the
 // consume command share it. Records and queries are untrusted: depth, memory and work are bounded.
+//
+// This package is implementation, and can change in any release.
 package search
 
 import (

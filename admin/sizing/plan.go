@@ -1,5 +1,7 @@
 // Package sizing computes how much hardware a workload needs. input.go lists the
 // inputs and model.go the formulas; Calibrate derives inputs from measurements.
+//
+// This package is implementation, and can change in any release.
 package sizing
 
 import (

@@ -1,5 +1,7 @@
 // Package skew finds the partitions of a topic that get more than their share, and the keys that cause it.
 // The command line, the console and the admin API supply the figures and records.
+//
+// This package is implementation, and can change in any release.
 package skew
 
 import (

@@ -1,4 +1,6 @@
 // Package stalladmin gathers the slow produce requests and the resource use of all brokers over the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package stalladmin
 
 import (

@@ -1,5 +1,7 @@
 // Package traffic observes a running cluster through the Kafka protocol: its
 // workload, for sizing, and the skew of a topic. It joins no group and writes nothing.
+//
+// This package is implementation, and can change in any release.
 package traffic
 
 import (

@@ -1,4 +1,6 @@
 // Package txnadmin inspects and aborts transactions through the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package txnadmin
 
 import (

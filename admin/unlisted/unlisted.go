@@ -1,5 +1,7 @@
 // Package unlisted handles logs that are on a broker's disk and in no metadata, as after a restore: it has the requests
 // of `ringlog cluster logs`, their client, and the pure plan of an adoption.
+//
+// This package is implementation, and can change in any release.
 package unlisted
 
 import (

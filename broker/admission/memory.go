@@ -1,4 +1,6 @@
 // Package admission bounds the heap memory that the requests and unsent responses of all frontends hold.
+//
+// This package is implementation, and can change in any release.
 package admission
 
 import (

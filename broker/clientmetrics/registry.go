@@ -6,6 +6,8 @@
 // Identities come from the connection and never from the payload.
 //
 // All times are monotonic durations that the caller supplies; see Now.
+//
+// This package is implementation, and can change in any release.
 package clientmetrics
 
 import (

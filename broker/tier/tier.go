@@ -9,6 +9,8 @@
 // That holds only within one history of the metadata, and for one store. So a broker changes the store only while it
 // finds the cluster's claim there (claim.go), and deletes a local segment only after it has found the remote one
 // (confirm.go). If the store may have objects that another history needs, they are exempt from deletion (hold.go).
+//
+// This package is implementation, and can change in any release.
 package tier
 
 import (

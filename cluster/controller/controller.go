@@ -1,6 +1,8 @@
 // Package controller makes the decisions of the node that leads the metadata quorum: which brokers to fence, which
 // members vote, and when leaderships return to their preferred replicas. It is a pure state machine whose
 // decisions are commands of package meta. Times are readings of a monotonic clock.
+//
+// This package is implementation, and can change in any release.
 package controller
 
 import (

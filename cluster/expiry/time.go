@@ -6,6 +6,8 @@
 // unless the clock is synchronized.
 //
 // All times are milliseconds. An origin is a clock's Unix time at the moment when this process's monotonic clock was 0.
+//
+// This package is implementation, and can change in any release.
 package expiry
 
 import "math"

@@ -1,5 +1,7 @@
 // Package metadiff lists what two histories of a cluster's metadata disagree on, for an operator who must give up one of
 // them. It leaves out what a cluster derives again by itself, such as leaders and epochs. It is pure.
+//
+// This package is implementation, and can change in any release.
 package metadiff
 
 import (

@@ -1,6 +1,8 @@
 // Package peer connects the nodes of a cluster. A connection begins with a handshake in which both sides identify
 // themselves and the dialer names a channel. It then belongs to that channel's handler, so raft, replication and
 // calls never queue behind each other.
+//
+// This package is implementation, and can change in any release.
 package peer
 
 import (

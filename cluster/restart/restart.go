@@ -2,6 +2,8 @@
 //
 // It waits only for what time repairs. A partition with too few replicas to survive a stop is reported by Limits
 // instead, and replicas that a reassignment is adding do not count until it completes.
+//
+// This package is implementation, and can change in any release.
 package restart
 
 import (

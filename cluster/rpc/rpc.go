@@ -2,6 +2,8 @@
 //
 // The method table has every call. The package that owns a method binds it to a handler with Handle, and calls it on any
 // node through the Stub that Handle returns. A node trusts its peers: the caller has authorized the request.
+//
+// This package is implementation, and can change in any release.
 package rpc
 
 import (

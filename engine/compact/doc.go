@@ -24,4 +24,6 @@
 // batch's checksum, so its neighbours are all that vouches for it; with gaps, a
 // flipped bit in it could not be told from a record that was dropped. Clients know
 // such batches: Kafka leaves them where it keeps a producer's last sequence number.
+//
+// This package is implementation, and can change in any release.
 package compact

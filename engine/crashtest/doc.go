@@ -41,4 +41,6 @@
 // engine's rules one by one (package engine/internal/rule), with the build tag "planted".
 //
 // A failure carries the seed, the script and a trace; the same seed replays it.
+//
+// This package is implementation, and can change in any release.
 package crashtest

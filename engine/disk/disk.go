@@ -12,6 +12,8 @@
 // Every path is relative to the root directory that the Disk was opened on,
 // which itself is "."; an absolute path, one with a ".." element or one that a
 // symbolic link would lead out of the root is refused with ErrBadPath.
+//
+// This package is implementation, and can change in any release.
 package disk
 
 import (

@@ -13,4 +13,6 @@
 // was acknowledged. That nothing acknowledged is lost and nothing is served that was not written holds
 // in every trial, or it fails; what a trial may show beside that (who is refused, for how long, who
 // is told) becomes the text of its cell.
+//
+// This package is implementation, and can change in any release.
 package faulttest

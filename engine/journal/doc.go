@@ -19,4 +19,6 @@
 // once, to where they stay. Three layers of checksums say what a damaged byte costs:
 // in the header or the table the frame, in the batches one entry, in the padding
 // nothing. docs/format/journal.md has every field.
+//
+// This package is implementation, and can change in any release.
 package journal

@@ -26,4 +26,6 @@
 //	             checkpoint     run, from, and of each log generation, S, D
 //	             memory         next, S, ends of entries, flushes with what they captured
 //	             promises       what was published, what was appended: seen by checks alone
+//
+// This package is implementation, and can change in any release.
 package model

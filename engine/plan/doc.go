@@ -3,4 +3,6 @@
 // write now, what to flush, where recovery begins and how it ends. Package engine
 // calls them on the shard's thread and carries out what they say; here is no
 // clock, no I/O and no state that the caller does not hold.
+//
+// This package is implementation, and can change in any release.
 package plan

@@ -1,5 +1,5 @@
-// Package readcache keeps copies of file ranges in RAM that the kernel may take back at any time. It is an
-// implementation package of the engine, whose direct I/O bypasses the page cache.
+// Package readcache keeps copies of file ranges in RAM that the kernel may take back at any time.
+// The engine needs it because direct I/O bypasses the page cache.
 //
 // The memory is one anonymous mapping, divided into slabs of 2 MiB. A goroutine copies offered bytes into a slab
 // (copier.go) while CPU time is idle (admission.go). A full slab is marked MADV_FREE: under memory pressure the kernel
@@ -10,6 +10,8 @@
 //	                                 └────────────┴─▶ Read
 //
 // The cache knows nothing of changes to a file. Its user calls Drop, and continues with a new File.
+//
+// This package is implementation, and can change in any release.
 package readcache
 
 import (

@@ -80,4 +80,6 @@
 //
 // An unknown producer must start at sequence 0 if the append says so (engine.Append.StrictSequence).
 // A log that never had records accepts another start only when it is retried; see ErrLateStart.
+//
+// This package is implementation, and can change in any release.
 package replica

@@ -1,6 +1,8 @@
 // Package resync finds out where a log goes on behind bytes that are not what was written, in a segment that is not sealed. A start
 // asks it, and so does who looks into a data directory without a broker: both come to the same verdict. It reads by way of its
 // caller and decides, and does nothing else.
+//
+// This package is implementation, and can change in any release.
 package resync
 
 import (

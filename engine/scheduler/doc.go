@@ -56,4 +56,6 @@
 // Staged batches are gathered before Decide sees them (staging.go): for up to 10 ms or 256 KiB, and from 4 MiB/s on for up
 // to 250 ms or half of the staging ring, unless flush.ms is below a second or an fsync is due. A relaxed log stays in
 // Syncing and keeps writing. When its writes become small or 30 s old, it is fsynced and returns to the journal.
+//
+// This package is implementation, and can change in any release.
 package scheduler

@@ -34,4 +34,6 @@
 //
 // Numbers are little-endian. The CRC covers the bytes 0 to 12 and the body. The
 // bodies are drawn at [Manifest], [Checkpoint], [Index] and [Snapshot], and in docs/format.
+//
+// This package is implementation, and can change in any release.
 package segment

@@ -6,6 +6,8 @@
 //
 // The node that a client talks to authorizes each operation; the node that receives it trusts its peers.
 // Operations run on the caller's goroutine and block.
+//
+// This package is implementation, and can change in any release.
 package gateway
 
 import (

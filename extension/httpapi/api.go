@@ -1,4 +1,6 @@
 // Package httpapi is the HTTP frontend, specified in openapi.yaml. It reaches the broker only through package extension.
+//
+// This package is implementation, and can change in any release.
 package httpapi
 
 import (

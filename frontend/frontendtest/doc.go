@@ -7,4 +7,6 @@
 // frames in any shape and verifies each byte that comes back (Client), and the
 // stories told with the two (Run). Lines is beside them: the plainest protocol there is, for
 // what a carrier's own tests tell and measure.
+//
+// This package is implementation, and can change in any release.
 package frontendtest

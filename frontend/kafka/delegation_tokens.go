@@ -1,3 +1,5 @@
+//
+// This package is implementation, and can change in any release.
 package kafka
 
 import (

@@ -30,4 +30,6 @@
 // against the bytes that are left. Whatever waits for its turn waits undecoded (waiting.go),
 // and what large requests and their answers hold on the Go heap is bounded for all
 // connections together (memory.go).
+//
+// This package is implementation, and can change in any release.
 package kafka

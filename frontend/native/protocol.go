@@ -2,6 +2,8 @@
 //
 // Produce requests are decoded in place and answered from the shard's thread. A subscription keeps one
 // fetch open and pushes what it returns. All other requests run on goroutines, under request memory admission.
+//
+// This package is implementation, and can change in any release.
 package native
 
 import (

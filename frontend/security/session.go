@@ -1,5 +1,7 @@
 // Package security authenticates connections and decides on ACLs and quotas for every frontend.
 // An Authority belongs to a broker, a Listener to a port and a Session to a connection.
+//
+// This package is implementation, and can change in any release.
 package security
 
 import (

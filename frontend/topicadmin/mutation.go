@@ -3,6 +3,8 @@
 // Client.Admit decides who may make a change and what it costs. As in KIP-599, controller_mutation_rate is charged
 // for each topic after it was validated, with the number of partitions that are created or deleted. A change that is
 // denied, invalid or only validated costs nothing.
+//
+// This package is implementation, and can change in any release.
 package topicadmin
 
 import (

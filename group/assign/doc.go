@@ -7,6 +7,8 @@
 // is why members come in an order that the caller fixes, and ties go to whoever comes first.
 //
 // There is no state, so no goroutine owns anything.
+//
+// This package is implementation, and can change in any release.
 package assign
 
 import (

@@ -1,4 +1,6 @@
 // Package census has the requests that the lag monitor sends to group coordinators.
+//
+// This package is implementation, and can change in any release.
 package census
 
 // List lists how large groups are and when they were last used, in the order of their ids from From on. It omits share

@@ -36,4 +36,6 @@
 //   - Machines may only read what they share, such as the body of a notice.
 //   - HeldBytesMax covers all machines. Each worker can exceed it by the one step that it has begun. See also [Runtime.NeededBytes].
 //   - RequestsMax covers all workers. One worker can use half of it plus its share of the rest.
+//
+// This package is implementation, and can change in any release.
 package coord

@@ -1,5 +1,7 @@
 // Package deadletter builds and reads the records of dead-letter topics. It streams every record, so its memory does
 // not depend on what a batch decompresses to.
+//
+// This package is implementation, and can change in any release.
 package deadletter
 
 import (

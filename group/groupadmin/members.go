@@ -1,4 +1,6 @@
 // Package groupadmin describes the members of classic, consumer and streams groups through the Kafka protocol.
+//
+// This package is implementation, and can change in any release.
 package groupadmin
 
 import (

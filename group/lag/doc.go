@@ -12,4 +12,6 @@
 // Offsets are counted as records. Where compaction or transactions have left gaps there are fewer.
 //
 // [Commits] and [RecordsPerPollMax] price two settings that make groups fall behind or read twice.
+//
+// This package is implementation, and can change in any release.
 package lag

@@ -1,5 +1,7 @@
 // Package offsetreset plans a reset of the offsets of a consumer group or a queue, for the command line
 // and the console.
+//
+// This package is implementation, and can change in any release.
 package offsetreset
 
 import (

@@ -4,6 +4,8 @@
 //	DescribeShareGroupOffsets response   group: Queue; partition: Partition
 //	AlterShareGroupOffsets               partition RedrivePartition: Redrive in the request, Redriven in the response
 //	OffsetFetch response, version 8+     partition of a group with PositionSuffix: Commit
+//
+// This package is implementation, and can change in any release.
 package queuetag
 
 import (

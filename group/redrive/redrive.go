@@ -9,6 +9,8 @@
 //
 // The position moves only after a re-drive is durable, so no failure skips a letter. A log that has lost its end uses
 // offsets again, so a position also identifies the letter before it, and a letter has a checksum of its source.
+//
+// This package is implementation, and can change in any release.
 package redrive
 
 import (

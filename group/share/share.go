@@ -10,6 +10,8 @@
 // Each change that must survive a failover raises a sequence number. The broker stores a [Partition.Snapshot] and
 // calls [Partition.Commit]. Until then a released record is not delivered again and no dead letter is written.
 // Locks are not stored.
+//
+// This package is implementation, and can change in any release.
 package share
 
 import "errors"

@@ -1,5 +1,7 @@
 // Package streams derives the tasks and internal topics of a Kafka Streams topology and assigns the tasks to the
 // members of a streams group (KIP-1071). It is pure: equal inputs give equal results.
+//
+// This package is implementation, and can change in any release.
 package streams
 
 import (

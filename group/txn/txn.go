@@ -8,6 +8,8 @@
 // The transactions of an id are numbered. Partitions remember the serial number of each producer's last marker, and
 // reject markers and first batches that are not newer. Delayed and repeated messages are therefore harmless, even those
 // of a replaced coordinator.
+//
+// This package is implementation, and can change in any release.
 package txn
 
 import (

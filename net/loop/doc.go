@@ -28,4 +28,6 @@
 // A response that is completed elsewhere, and not written from there, puts its connection on the loop's list and
 // rings the bell, unless the loop has been woken already. A burst of responses thus costs one wake-up.
 // The list names connections and not descriptors, which may have been reused by then.
+//
+// This package is implementation, and can change in any release.
 package loop

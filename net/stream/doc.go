@@ -49,4 +49,6 @@
 //
 // No timer, deadline or clock is touched on the hot path. The reader and the writer count
 // their progress, and the sweep goroutine closes whoever made none for too long.
+//
+// This package is implementation, and can change in any release.
 package stream

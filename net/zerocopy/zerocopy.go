@@ -7,6 +7,8 @@
 //     until the socket queues show that its bytes have left. At the limit, data in other pages is copied.
 //
 // Short runs, other memory, and sockets whose queues cannot be inspected are copied too.
+//
+// This package is implementation, and can change in any release.
 package zerocopy
 
 import (

@@ -1,5 +1,7 @@
 // Package calibrate derives inputs of the capacity planner from benchmark results. It is separate from package sizing,
 // which the broker links, because it imports the load generators.
+//
+// This package is implementation, and can change in any release.
 package calibrate
 
 import (

@@ -23,4 +23,6 @@
 //
 // One goroutine, the caller's of Run, owns the load and all figures; a raw
 // program's disk belongs to a goroutine that Run starts and waits for.
+//
+// This package is implementation, and can change in any release.
 package commit

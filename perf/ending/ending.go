@@ -2,6 +2,8 @@
 //
 // An error that names a cause is taken at its word. A timeout or a broken connection names none, so the
 // cause then comes from what the wiretap saw shortly before.
+//
+// This package is implementation, and can change in any release.
 package ending
 
 import (

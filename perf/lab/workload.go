@@ -1,5 +1,7 @@
 // Package lab runs benchmark workloads through interchangeable client drivers and
 // summarises, compares and plots the results. It backs ringlog perf run and tools/peers.
+//
+// This package is implementation, and can change in any release.
 package lab
 
 import (

@@ -2,6 +2,8 @@
 // them with the predictions of ringlog plan. docs/internals/benchmarks.md describes the method.
 //
 // A command calls Options.Prepare, Options.Isolate and Run, in that order.
+//
+// This package is implementation, and can change in any release.
 package niclab
 
 import (

@@ -1,6 +1,8 @@
 // Package pacer wakes a goroutine at a scheduled time with microsecond
 // precision. Go's timers fire up to a millisecond late in an idle process, and an
 // open-loop load generator would report that as broker latency.
+//
+// This package is implementation, and can change in any release.
 package pacer
 
 import (

@@ -1,5 +1,7 @@
 // Package watchdog ends a benchmark whose server has stopped responding. It polls counters that the load generator
 // keeps anyway, so that requests need no timer or deadline.
+//
+// This package is implementation, and can change in any release.
 package watchdog
 
 import (

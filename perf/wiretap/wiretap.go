@@ -3,6 +3,8 @@
 //
 // A tapped connection copies the start of each response. It decodes a few responses a second, and the last one when
 // it is closed, so that the cost does not grow with the load.
+//
+// This package is implementation, and can change in any release.
 package wiretap
 
 import (

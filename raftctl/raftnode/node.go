@@ -1,5 +1,7 @@
 // Package raftnode is one node of the metadata quorum as a state machine: etcd raft and meta.Apply over a storage
 // interface, without goroutines, clocks or sockets. raftctl drives it in a broker.
+//
+// This package is implementation, and can change in any release.
 package raftnode
 
 import (

@@ -1,5 +1,7 @@
 // Package recordjson reads records from JSON as Ringlog, rpk, kcat and scripts write it. The CLI and the HTTP frontend
 // share it, so that each accepts the output of the other.
+//
+// This package is implementation, and can change in any release.
 package recordjson
 
 import (

@@ -1,5 +1,7 @@
 // Package lostlogs handles partitions that are offline because their last log is missing or corrupt. It has the messages
 // of `ringlog cluster accept-loss`, and the pure decision on which replica goes on, and at which offset.
+//
+// This package is implementation, and can change in any release.
 package lostlogs
 
 // RangesMax bounds the gaps that are listed for one log.

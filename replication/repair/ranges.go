@@ -1,5 +1,7 @@
 // Package repair decides which copy supplies each unreadable range of a log, fits that copy's batches to the range, and
 // makes the batches that stand for offsets that no copy has. It is pure: package broker does the I/O.
+//
+// This package is implementation, and can change in any release.
 package repair
 
 import (

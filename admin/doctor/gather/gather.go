@@ -5,6 +5,8 @@
 //
 // What cannot be found out is left out. The parts that only one system has are
 // in files named by it; the rest is for all.
+//
+// This package is implementation, and can change in any release.
 package gather
 
 import (

@@ -1,5 +1,7 @@
 // Package devcluster runs a cluster of real `ringlog serve` processes on one
 // machine. It signals only processes that it started and never restarts one by itself.
+//
+// This package is implementation, and can change in any release.
 package devcluster
 
 import (

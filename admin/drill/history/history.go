@@ -1,6 +1,8 @@
 // Package history records what clients of one topic sent, were promised and
 // read, and checks that against the topic's final contents. A send that failed
 // or got no response has an unknown outcome: it may be stored once or not at all.
+//
+// This package is implementation, and can change in any release.
 package history
 
 import (

@@ -1,4 +1,6 @@
 // Package peerproxy carries the traffic between the nodes of a local cluster, so that an unprivileged user can cut links.
+//
+// This package is implementation, and can change in any release.
 package peerproxy
 
 import (

@@ -1,4 +1,6 @@
 // Package objstore stores immutable objects in S3 or in a directory.
+//
+// This package is implementation, and can change in any release.
 package objstore
 
 import (

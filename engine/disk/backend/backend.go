@@ -1,6 +1,8 @@
 // Package backend chooses the disk.Disk for a real directory. Package server,
 // the command line and the benchmarks open their disks here; whoever gets one
 // owns it as package disk says.
+//
+// This package is implementation, and can change in any release.
 package backend
 
 import (

@@ -23,6 +23,8 @@
 // twice, when the buffer of a Write changes while it is in flight, and when a
 // File is closed with operations in flight on it. It scribbles over the buffer
 // of a Read until the Read completes.
+//
+// This package is implementation, and can change in any release.
 package crash
 
 import (

@@ -5,6 +5,8 @@
 //
 // Nothing here asks for more than the seam promises: operations may come back
 // in any order, a Wait may return early, a Write may be short.
+//
+// This package is implementation, and can change in any release.
 package disktest
 
 import (

@@ -23,4 +23,6 @@
 //   - RegisterFiles and its kin pass integers of 8 bytes where the kernel reads 4, and drop errors;
 //     UnregisterRingFd refuses always; NO_MMAP and NO_SQARRAY give garbage: none
 //     is used, and registering saves nothing that could be measured.
+//
+// This package is implementation, and can change in any release.
 package giouring

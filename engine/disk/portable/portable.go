@@ -7,6 +7,8 @@
 // A job travels owner → jobs channel → worker → done list → owner. The owner
 // alone touches the file table; a worker gets the descriptor with the job and
 // hands back what an Open opened. So the one shared datum is the done list.
+//
+// This package is implementation, and can change in any release.
 package portable
 
 import (

@@ -29,6 +29,8 @@
 //
 // Sources: io_uring(7), io_uring_setup(2), io_uring_enter(2),
 // io_uring_register(2), openat2(2).
+//
+// This package is implementation, and can change in any release.
 package uring
 
 // defaultEntries is the number of submission entries when Options names none:

@@ -12,4 +12,6 @@
 //
 // A session belongs to no connection, as in Kafka: the epoch, which rises with every
 // request, is what keeps two clients from sharing one by mistake.
+//
+// This package is implementation, and can change in any release.
 package fetchsession
