@@ -49,7 +49,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
 		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) || errors.Is(err, ErrSecurityLevel) ||
-		errors.Is(err, ErrPeerSecurity)
+		errors.Is(err, ErrPeerSecurity) || errors.Is(err, errOlderRelease)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -99,7 +99,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	}
 	members, conflict := chooseMembers(self, clusterID, seen)
 	founding.absent = len(members) == 0 && conflict == nil && hasAbsentSeed(err)
-	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
+	if conflict = cmp.Or(conflict, checkReleases(seen, false)); conflict != nil {
 		return nil, conflict
 	}
 	cluster := members
@@ -170,6 +170,9 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
+	if isOlderRelease(member) { // not final: other members may run a newer one
+		return nil, errors.New(olderRelease(member).Error())
+	}
 	if err := n.checkProtections(sighting{Identity: member}); err != nil {
 		return nil, err
 	}

@@ -15,8 +15,11 @@ func supportedLevel(node peer.Identity) meta.FeatureLevel {
 	return max(meta.FeatureLevel(node.Level), meta.LevelInitial)
 }
 
-// checkLevel rejects a peer that could not read this cluster's metadata.
+// checkLevel rejects a peer that is too old, or could not read this cluster's metadata.
 func (n *Node) checkLevel(node peer.Identity) error {
+	if isOlderRelease(node) {
+		return olderRelease(node)
+	}
 	if level := n.image().Level(); supportedLevel(node) < level {
 		return fmt.Errorf("node %d supports feature level %d, but the cluster was finalized at level %d: upgrade its binary", node.NodeID, supportedLevel(node), level)
 	}

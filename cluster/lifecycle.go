@@ -51,6 +51,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}
+	if err := n.raiseToFloor(ctx); err != nil {
+		return err
+	}
 	if err := n.settleProtections(ctx); err != nil {
 		return err
 	}

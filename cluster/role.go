@@ -36,17 +36,6 @@ func (r Role) checkStored(stored *meta.Image, node int32) error {
 	return err
 }
 
-// checkPeers keeps a dedicated controller away from older releases, which would admit it as a broker.
-func (r Role) checkPeers(seen []sighting) error {
-	for _, s := range seen {
-		if r.Wanted == meta.RoleController && !supportedLevel(s.Identity).Has(meta.FeatureRoles) {
-			return fmt.Errorf("%w: node %d at %s runs a release without dedicated controllers; upgrade every node, then run ringlog cluster upgrade finalize",
-				meta.ErrRole, s.NodeID, s.dialed)
-		}
-	}
-	return nil
-}
-
 // recordRole stores this node's role in the metadata: now, or else when the upgrade is finalized.
 func (n *Node) recordRole(ctx context.Context) error {
 	image, role := n.image(), n.options.Role.Wanted

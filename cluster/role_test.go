@@ -16,11 +16,6 @@ func TestRoleIsCheckedBeforeJoining(t *testing.T) {
 	expect(t, "forgotten setting", Role{}.check(image, 2), "start it with process.roles=controller")
 	expect(t, "both roles", Role{meta.RoleCombined, true}.check(image, 2), "")
 
-	current := see(2, "")
-	current.Level = int16(meta.LevelMax)
-	expect(t, "current peers", dedicated.checkPeers([]sighting{current}), "")
-	expect(t, "older peer", dedicated.checkPeers([]sighting{current, see(3, "empty")}), "node 3 at old3 runs a release without")
-	expect(t, "older peer of a broker", Role{meta.RoleBroker, true}.checkPeers([]sighting{see(3, "")}), "")
 }
 
 func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {

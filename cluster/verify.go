@@ -167,6 +167,9 @@ func (v view) check() error {
 			return duplicate(s.Identity)
 		}
 	}
+	if err := checkReleases(members, v.image.ClusterID != "" && isBelowFloor(v.image)); err != nil {
+		return err
+	}
 	if moved(v.image, v.self) {
 		if err := v.checkMove(members); err != nil {
 			return err

@@ -14,6 +14,10 @@ const (
 	LevelInitial FeatureLevel = 1
 	// LevelRecovery is the level of FeatureRecovery.
 	LevelRecovery FeatureLevel = 2
+	// LevelFloor is the lowest level at which a node serves. Startup raises older metadata to it before any log opens.
+	LevelFloor FeatureLevel = 4
+	// LevelPeerMin is the highest level of release 0.8.0, the oldest that can be in a cluster with this one.
+	LevelPeerMin FeatureLevel = 5
 	// LevelMax is the highest level that this version supports.
 	LevelMax FeatureLevel = 6
 )

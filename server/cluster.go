@@ -204,6 +204,9 @@ func (s *Server) awaitQuorum(ctx context.Context) error {
 		return errNeedsPeers
 	}
 	if err == nil {
+		err = s.raiseToFloor(ctx)
+	}
+	if err == nil {
 		_, err = s.guard.Settle(s.controller.Image())
 	}
 	return err

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"io"
 
@@ -20,6 +21,17 @@ func (s *Server) foundAtLevel(options *raftctl.Options) error {
 	return nil
 }
 
+// raiseToFloor raises the metadata of a standalone broker to meta.LevelFloor. cluster.Node.Attach does that for a cluster.
+func (s *Server) raiseToFloor(ctx context.Context) error {
+	if s.controller.Image().Level() >= meta.LevelFloor {
+		return nil
+	}
+	if _, err := s.controller.Propose(ctx, meta.RaiseLevel{Level: meta.LevelFloor}); err != nil {
+		return fmt.Errorf("server: raising the feature level to %d: %w", meta.LevelFloor, err)
+	}
+	return nil
+}
+
 // recordLevel raises the directory's format version to the feature level, so that an older release refuses the
 // directory before it changes anything. Calls must not overlap.
 func (s *Server) recordLevel(image *meta.Image) error {
@@ -35,13 +47,6 @@ func (s *Server) recordLevel(image *meta.Image) error {
 		s.engine.EnableEpochCheckpoints()
 	}
 	return nil
-}
-
-// notePendingLevel tells the operator of a standalone broker what cluster status tells that of a cluster.
-func (s *Server) notePendingLevel(image *meta.Image) {
-	if s.cluster == nil && image.Level() < meta.LevelMax {
-		s.config.Logger.Info("the upgrade is not finalized", "level", image.Level(), "remedy", "run ringlog cluster upgrade status")
-	}
 }
 
 func (s *Server) followLevel(image *meta.Image) {

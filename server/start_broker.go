@@ -160,7 +160,6 @@ func (s *Server) startBroker(ctx context.Context) error {
 	}
 	s.phases = append(s.phases, engine.StartPhase{Name: "leaders", Took: time.Since(s.registering)})
 	s.noteRecovery(image)
-	s.notePendingLevel(image)
 	// Nobody is served yet. If the mark of a clean shutdown stayed, a cluster would trust unsynced replicas after a crash.
 	if err := s.lock.SetStopped(false); err != nil && s.cluster != nil && !s.found.interrupted {
 		return fmt.Errorf("server: updating %s: %w", nodedir.LockName, err)

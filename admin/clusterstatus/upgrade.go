@@ -71,7 +71,7 @@ func (s *Status) addLevels() {
 	for _, b := range s.Brokers {
 		s.FeatureLevel, s.AvailableLevel = max(s.FeatureLevel, b.finalizedLevel), max(s.AvailableLevel, b.SupportedLevel)
 	}
-	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel && !s.standalone()
+	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel
 }
 
 func (s *Status) standalone() bool {

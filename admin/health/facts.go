@@ -187,7 +187,7 @@ func DescribePartition(image *meta.Image, p *meta.Partition) Partition {
 // stranded are the brokers that are down while no controller can replace them as leaders.
 func FromImage(image *meta.Image, visible func(topic string) bool, stranded ...int32) Facts {
 	f := Facts{PartitionCount: image.PartitionCount()}
-	if image.Clustered() && image.Level() < meta.LevelMax {
+	if image.Level() < meta.LevelMax {
 		f.PendingLevel = int(meta.LevelMax)
 	}
 	for topic, p := range image.Partitions() {

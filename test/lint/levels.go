@@ -7,7 +7,7 @@ import (
 )
 
 // levelFiles negotiate, store or report the feature level itself. Everything else asks about a named feature.
-var levelFiles = []string{"meta/level.go", "meta/feature.go", "broker/level.go", "server/level.go", "cluster/level.go",
+var levelFiles = []string{"meta/level.go", "meta/feature.go", "broker/level.go", "server/level.go", "cluster/level.go", "cluster/floor.go",
 	"cluster/rpc/methods.go", "frontend/kafka/update_features.go", "admin/clusterstatus/upgrade.go", "admin/health/facts.go"}
 
 const levelRemedy = "add a feature to meta/feature.go, and ask Image.Finalized, Image.Allows, Image.RequireFeature or FeatureLevel.Has"

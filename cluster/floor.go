@@ -1,0 +1,106 @@
+package cluster
+
+// No node serves below meta.LevelFloor. The first node of this release that reaches a quorum raises the level during its
+// startup. Unlike Finalize it does not wait for absent members: decommissioning a dead one needs a serving broker.
+// That is safe for all running members, because they are of release 0.8.0 or later. A node that sees an older one stops
+// before it opens its disks, and an older one that returns is rejected until its binary is replaced.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ringlog/cluster/peer"
+	"ringlog/meta"
+)
+
+var errOlderRelease = errors.New("this release cannot run in a cluster with one that is older than 0.8.0")
+
+func isOlderRelease(node peer.Identity) bool { return supportedLevel(node) < meta.LevelPeerMin }
+
+func isBelowFloor(image *meta.Image) bool { return image.Level() < meta.LevelFloor }
+
+func olderRelease(node peer.Identity) error {
+	return fmt.Errorf("%w, as node %d at %s does; upgrade every node to 0.8.0 first, or stop all older nodes and start them with this release",
+		errOlderRelease, node.NodeID, node.Address)
+}
+
+// checkReleases fails if a starting node sees one of an older release. It ignores one that the quorum already runs
+// without, unless this node would raise the level.
+func checkReleases(seen []sighting, raises bool) error {
+	served := slices.ContainsFunc(seen, func(s sighting) bool { return s.HasQuorum && !isOlderRelease(s.Identity) })
+	for _, s := range seen {
+		if isOlderRelease(s.Identity) && (raises || s.HasQuorum || !served) {
+			return olderRelease(s.Identity)
+		}
+	}
+	return nil
+}
+
+// raiseToFloor repeats its check before each attempt, because controllers may restart with other settings meanwhile.
+func (n *Node) raiseToFloor(ctx context.Context) error {
+	for isBelowFloor(n.image()) {
+		known, err := n.checkInheritedSettings(ctx)
+		if err != nil {
+			return err
+		}
+		if known {
+			if _, err = n.attempt(ctx, meta.RaiseLevel{Level: meta.LevelFloor}); err == nil {
+				return nil
+			}
+		}
+		n.warn.Warn("cannot raise the feature level yet", "level", meta.LevelFloor, "controllers_responded", known, "error", err)
+		if !sleep(ctx, retryInterval) || n.ctx.Err() != nil {
+			return errors.Join(ctx.Err(), context.Cause(n.ctx))
+		}
+	}
+	return nil
+}
+
+// checkInheritedSettings fails if the raise could make brokers inherit a setting that weakens durability. They inherit
+// one only if all dedicated controllers have it, so one response decides. known is false if the quorum depends on
+// controllers and none has responded.
+func (n *Node) checkInheritedSettings(ctx context.Context) (known bool, err error) {
+	image := n.image()
+	if image.Finalized(meta.FeatureControllerSettings) {
+		return true, nil
+	}
+	var others []int32
+	voting := 0
+	for _, m := range image.MembersWith(meta.RoleController) {
+		if m.ID != n.id() {
+			others = append(others, m.ID)
+		}
+		if m.Voter {
+			voting++
+		}
+	}
+	settings := map[int32]map[string]string{}
+	responses, _ := n.calls.settings.CallEach(ctx, others, struct{}{})
+	maps.Copy(settings, responses)
+	if n.options.Role.Wanted == meta.RoleController {
+		settings[n.id()] = n.options.Settings
+	}
+	voters, _ := image.Voters()
+	return len(settings) > 0 || 2*voting <= len(voters), checkWeakening(settings)
+}
+
+// checkWeakening takes the settings of each dedicated controller.
+func checkWeakening(settings map[int32]map[string]string) error {
+	var found []string
+	for _, node := range slices.Sorted(maps.Keys(settings)) {
+		for _, name := range slices.Sorted(maps.Keys(settings[node])) {
+			if value := settings[node][name]; meta.WeakensDurability(name, value) {
+				found = append(found, fmt.Sprintf("%s=%s on node %d", name, value, node))
+			}
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return fmt.Errorf("this release raises the feature level to %d, at which brokers inherit settings that have had no effect on dedicated controllers: %s; "+
+		"remove them and restart those controllers, and set them again after the upgrade if brokers should use them", meta.LevelFloor, strings.Join(found, ", "))
+}
