@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -136,26 +138,136 @@ Shells complete commands, flags, and, when a broker answers within a second, top
 
     source <(ringlog completion bash)      # or zsh, fish, powershell; ringlog completion bash --help says how to keep it
 `)
-	documented(func(command *cobra.Command) {
-		text := command.Long
-		if text == "" {
-			text = command.Short + "."
+	page.WriteString(`
+## Shared flags
+
+A command takes the flags in its own section, and the sets that it names under *Shared flags*.
+If a flag is in both, the command's own description applies. Usage lines are shown only if they name arguments.
+`)
+	sets := sharedFlagSets()
+	for _, set := range sets {
+		fmt.Fprintf(&page, "\n### %s flags\n\n%s```\n%s```\n", set.name, set.introduction, set.usages())
+	}
+	documented(func(command *cobra.Command) { writeCommand(&page, command, sets) })
+	return page.String()
+}
+
+// sharedFlags is a set of flags that the manual prints once.
+type sharedFlags struct {
+	name         string
+	introduction string
+	commands     []string // the set is what these have in common, apart from earlier sets
+	flags        []*pflag.Flag
+}
+
+func sharedFlagSets() []sharedFlags {
+	sets := []sharedFlags{
+		{name: "Connection", commands: []string{"acl list", "topic list"}},
+		{name: "Broker", commands: []string{"serve", "doctor"},
+			introduction: "Most of these stand for a [broker setting](configuration.md#broker-settings), which has the description and the default.\n\n"},
+		{name: "ACL", commands: []string{"acl create", "acl delete", "acl list"}},
+		{name: "Mirror", commands: []string{"mirror create", "mirror set"}},
+		{name: "Load", commands: []string{"perf produce", "perf bare", "perf beside"}},
+		{name: "Ignored", commands: []string{"cluster elect", "cluster move"}},
+	}
+	commands := map[string]*cobra.Command{}
+	documented(func(command *cobra.Command) { commands[subcommandPath(command)] = command })
+	taken := map[string]bool{}
+	for i := range sets {
+		set := &sets[i]
+		commands[set.commands[0]].LocalFlags().VisitAll(func(f *pflag.Flag) {
+			usage := flagUsage(f)
+			differs := func(path string) bool { return flagUsage(commands[path].LocalFlags().Lookup(f.Name)) != usage }
+			if !taken[usage] && !slices.ContainsFunc(set.commands, differs) {
+				taken[usage] = true
+				set.flags = append(set.flags, f)
+			}
+		})
+	}
+	return sets
+}
+
+// flagUsage returns the flag's line in the help, or "" for nil.
+func flagUsage(f *pflag.Flag) string {
+	var flags pflag.FlagSet
+	if f != nil {
+		flags.AddFlag(f)
+	}
+	return flags.FlagUsages()
+}
+
+// usages prints the set. A flag for a broker setting only names it, because docs/configuration.md describes it.
+func (s sharedFlags) usages() string {
+	var serve serveFlags
+	var scratch cobra.Command
+	serve.register(&scratch)
+	settings := map[string]string{} // by the usage of their flags
+	for setting, value := range serve.named {
+		scratch.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value == value {
+				settings[flagUsage(f)] = setting
+			}
+		})
+	}
+	var flags pflag.FlagSet
+	for _, f := range s.flags {
+		printed := *f
+		printed.Usage = cmp.Or(settings[flagUsage(f)], f.Usage)
+		flags.AddFlag(&printed)
+	}
+	return flags.FlagUsagesWrapped(100)
+}
+
+// hideSharedFlags returns links to the sets of which the command has every flag, and hides the flags that they describe.
+func hideSharedFlags(command *cobra.Command, sets []sharedFlags) (links []string) {
+	own := command.LocalFlags()
+	for _, set := range sets {
+		if slices.ContainsFunc(set.flags, func(f *pflag.Flag) bool { return own.Lookup(f.Name) == nil }) {
+			continue
 		}
-		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n    %s\n", command.CommandPath(), text, command.UseLine())
-		if command.HasAvailableSubCommands() {
-			page.WriteString("\n| Command | |\n|---|---|\n")
-			for _, below := range command.Commands() {
-				if below.IsAvailableCommand() && below.Name() != "completion" {
-					fmt.Fprintf(&page, "| [%s](#%s) | %s |\n", below.CommandPath(), strings.ReplaceAll(below.CommandPath(), " ", "-"), below.Short)
-				}
+		described := false
+		for _, shared := range set.flags {
+			if f := own.Lookup(shared.Name); flagUsage(f) == flagUsage(shared) {
+				f.Hidden, described = true, true
 			}
 		}
-		if flags := groupedFlagUsages(command, 100); strings.TrimSpace(flags) != "" {
-			fmt.Fprintf(&page, "\n```\n%s```\n", flags)
+		if described {
+			links = append(links, fmt.Sprintf("[%s](#%s-flags)", set.name, strings.ToLower(set.name)))
 		}
-		fmt.Fprintf(&page, "\nExamples:\n\n```\n%s\n```\n", strings.TrimRight(unindent(command.Example), "\n"))
-	})
-	return page.String()
+	}
+	return links
+}
+
+// emptyFlagGroup matches a heading of groupedFlagUsages whose flags are all hidden.
+var emptyFlagGroup = regexp.MustCompile(`\n\w.*:\n(\n|$)`)
+
+func writeCommand(page *strings.Builder, command *cobra.Command, sets []sharedFlags) {
+	fmt.Fprintf(page, "\n## %s\n\n%s\n", command.CommandPath(), cmp.Or(command.Long, command.Short+"."))
+	if usage := command.UseLine(); strings.TrimSuffix(usage, " [flags]") != command.CommandPath() {
+		fmt.Fprintf(page, "\n    %s\n", usage)
+	}
+	var examplesBelow string
+	if command.HasAvailableSubCommands() {
+		page.WriteString("\n")
+	}
+	for _, below := range command.Commands() {
+		if !below.IsAvailableCommand() || below.Name() == "completion" {
+			continue
+		}
+		fmt.Fprintf(page, "- [%s](#%s): %s\n", below.Name(), strings.ReplaceAll(below.CommandPath(), " ", "-"), below.Short)
+		examplesBelow += below.Example + "\n"
+	}
+	if links := hideSharedFlags(command, sets); len(links) > 0 {
+		fmt.Fprintf(page, "\nShared flags: %s.\n", strings.Join(links, ", "))
+	}
+	if flags := emptyFlagGroup.ReplaceAllString(groupedFlagUsages(command, 100), "$1"); strings.TrimSpace(flags) != "" {
+		fmt.Fprintf(page, "\n```\n%s```\n", flags)
+	}
+	// The examples of a group can be a sequence, so they are omitted only if the subcommands show them all.
+	isNew := func(line string) bool { return !strings.Contains(examplesBelow, line+"\n") }
+	if slices.ContainsFunc(strings.Split(command.Example, "\n"), isNew) {
+		fmt.Fprintf(page, "\nExamples:\n\n```\n%s\n```\n", strings.TrimRight(unindent(command.Example), "\n"))
+	}
 }
 
 // unindent takes two spaces from the front of each line.

@@ -123,6 +123,9 @@ func documentedMetrics(t *testing.T) (names []string) {
 	return names
 }
 
+// sharedFlagsPattern matches a command's link to a set of flags that docs/cli.md prints once.
+var sharedFlagsPattern = regexp.MustCompile(`\[(\w+)\]\(#\w+-flags\)`)
+
 // documentedFlags returns, by top-level command, the flags that docs/cli.md lists for it and its subcommands. The quick
 // tier reads them there instead of launching the binary for each command; a test of cmd/ringlog generates the page.
 func documentedFlags(t *testing.T) map[string][]string {
@@ -137,6 +140,11 @@ func documentedFlags(t *testing.T) map[string][]string {
 		path, text, _ := strings.Cut(section, "\n")
 		text, _, _ = strings.Cut(text, "\nExamples:\n")
 		_, usage, _ := strings.Cut(text, "\n```\n")
+		for _, link := range sharedFlagsPattern.FindAllStringSubmatch(text, -1) {
+			_, set, _ := strings.Cut(string(page), "\n### "+link[1]+" flags\n")
+			set, _, _ = strings.Cut(set, "\n#")
+			usage += set
+		}
 		top, _, _ := strings.Cut(path, " ")
 		flags[" "+top] = append(flags[" "+top], flagNames(" "+path, inherited+usage)...)
 	}
