@@ -174,21 +174,24 @@ func withLogMessages(page string, t *Tree) string {
 	}
 	calls := slices.DeleteFunc(logCalls(t), func(c logCall) bool { return c.addedTo })
 	slices.SortStableFunc(calls, func(a, b logCall) int {
-		return cmp.Or(cmp.Compare(a.file.Package, b.file.Package), cmp.Compare(a.message, b.message), cmp.Compare(a.level, b.level))
+		return cmp.Or(cmp.Compare(a.file.Package, b.file.Package), cmp.Compare(a.level, b.level), cmp.Compare(a.message, b.message))
 	})
 	var list strings.Builder
-	list.WriteString(before + logMessages + "\n| Package | Level | Message | Keys |\n|---|---|---|---|\n")
-	last := ""
+	list.WriteString(before + logMessages)
+	var lastHeading, lastRow string
 	for _, c := range calls {
-		keys := ""
-		for _, key := range c.keys {
-			keys += ", `" + key + "`"
+		if heading := fmt.Sprintf("\n### %s: %s\n\n", c.file.Package, c.level); heading != lastHeading {
+			list.WriteString(heading)
+			lastHeading, lastRow = heading, ""
 		}
-		row := fmt.Sprintf("| %s | %s | %s | %s |\n", c.file.Package, c.level, strings.ReplaceAll(c.message, "|", `\|`), strings.TrimPrefix(keys, ", "))
-		if row != last { // two places may say the same
-			list.WriteString(row)
+		row := "- " + c.message
+		if len(c.keys) > 0 {
+			row += " (`" + strings.Join(c.keys, "`, `") + "`)"
 		}
-		last = row
+		if row != lastRow { // two places may say the same
+			list.WriteString(row + "\n")
+		}
+		lastRow = row
 	}
 	return list.String()
 }
