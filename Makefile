@@ -260,7 +260,7 @@ census: ## counts process-wide locks by call site under several loads; CENSUS ho
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
 
-benchmarks: ## measure what is missing for this commit and regenerate BENCHMARKS.md; needs root; PEERS holds flags, see docs/internals/benchmarks.md
+benchmarks: ## measure what is missing for this commit and regenerate BENCHMARKS.md; needs root; PEERS holds flags, see docs/internals/performance.md
 	$(GO) run ./tools/peers -publish $(PEERS)
 
 storebench: ## engine/store against three Go libraries; STOREBENCH holds flags, of which -volume needs root

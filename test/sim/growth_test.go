@@ -244,7 +244,7 @@ func TestControlPlaneGrowth(t *testing.T) {
 	}
 }
 
-// TestControlPlaneTable prints the costs that docs/internals/benchmarks.md describes. It is no Benchmark because only a test can seed
+// TestControlPlaneTable prints the costs that docs/internals/performance.md describes. It is no Benchmark because only a test can seed
 // raft's election timeouts.
 func TestControlPlaneTable(t *testing.T) {
 	if *tableSizes == "" {

@@ -1,6 +1,6 @@
 // Command peers benchmarks Ringlog against Apache Kafka, NATS JetStream, Redis, the bare
 // baseline or a second Ringlog binary, on loopback with interleaved runs. It also generates BENCHMARKS.md.
-// Run it from the repository root; docs/internals/benchmarks.md describes it.
+// Run it from the repository root; docs/internals/performance.md describes it.
 package main
 
 import (

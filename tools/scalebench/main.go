@@ -1,5 +1,5 @@
 // Command scalebench measures a cluster of three nodes with many partitions and prints a Markdown table.
-// docs/internals/benchmarks.md describes the steps.
+// docs/internals/performance.md describes the steps.
 package main
 
 import (

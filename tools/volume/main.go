@@ -1,5 +1,5 @@
 // Command volume mounts an emulated cloud volume at a new directory until it is interrupted.
-// docs/internals/benchmarks.md describes the model.
+// docs/internals/performance.md describes the model.
 package main
 
 import (
