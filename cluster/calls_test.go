@@ -21,14 +21,14 @@ func TestHandshakeTellsWhichMethodsAPeerHas(t *testing.T) {
 	call := func(m *rpc.Method) func(context.Context) error {
 		return func(ctx context.Context) error { _, err := r.Call(ctx, 2, m.Name, nil); return err }
 	}
-	r.expect(t, rpc.ErrUnsupported.Error(), call(rpc.Digest))
+	r.expect(t, rpc.ErrUnsupported.Error(), call(rpc.Stopping))
 	r.expect(t, "unknown peer method", call(rpc.Progress))
 
 	upgraded := *r.learner.Load()
 	upgraded.Level = int16(meta.LevelMax)
 	r.learner.Store(&upgraded)
 	r.caller.Forget(2) // a restart closes its connections
-	r.expect(t, "unknown peer method", call(rpc.Digest))
+	r.expect(t, "unknown peer method", call(rpc.Stopping))
 }
 
 func TestDigestIsComparedAfterARejectionUnlessTheControllerIsOlder(t *testing.T) {

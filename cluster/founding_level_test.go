@@ -12,7 +12,7 @@ import (
 func TestClusterIsFoundedAtTheLowestLevelOfItsSeeds(t *testing.T) {
 	r := newLevelRig(t)
 	r.options.Seeds, r.options.Founding.Named = []string{"a:1", "b:1", "c:1"}, true
-	for want, others := range map[meta.FeatureLevel][]int16{1: {2, 0}, 2: {3, 2}, 3: {3, 4}, 4: {4, 5}, 5: {5, 6}, 6: {6, 7}} {
+	for want, others := range map[meta.FeatureLevel][]int16{5: {5, 6}, 6: {6, 7}} {
 		seen := []sighting{{Identity: r.identity(), dialed: r.identity().Address}}
 		for i, level := range others {
 			address := fmt.Sprintf("seed%d:1", i)
@@ -24,13 +24,10 @@ func TestClusterIsFoundedAtTheLowestLevelOfItsSeeds(t *testing.T) {
 	}
 }
 
-func TestMemberOfLevel2BlocksLevel3Only(t *testing.T) {
+func TestMemberOfLevel5BlocksLevel6Only(t *testing.T) {
 	r := newLevelRig(t)
-	previous := *r.learner.Load()
-	previous.Level = 2
-	r.learner.Store(&previous)
-	r.expect(t, "node 2 runs an older version (feature level 2)", func(ctx context.Context) error { return r.Finalize(ctx, 3, false) })
-	if r.expect(t, "", func(ctx context.Context) error { return r.Finalize(ctx, 2, false) }); r.image().Level() != 2 {
-		t.Errorf("level %d, want 2", r.image().Level())
+	r.expect(t, "node 2 runs an older version (feature level 5)", func(ctx context.Context) error { return r.Finalize(ctx, 6, false) })
+	if r.expect(t, "", func(ctx context.Context) error { return r.Finalize(ctx, 5, false) }); r.image().Level() != 5 {
+		t.Errorf("level %d, want 5", r.image().Level())
 	}
 }

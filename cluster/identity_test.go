@@ -12,7 +12,8 @@ import (
 
 // member returns node id of the cluster that threeVoters describes, at its recorded address.
 func member(id int32) peer.Identity {
-	return peer.Identity{ClusterID: "c", NodeID: id, Incarnation: uint32(id - 1), DirectoryID: [16]byte{byte(id)}, Address: fmt.Sprint("old", id), Run: 1}
+	return peer.Identity{ClusterID: "c", NodeID: id, Incarnation: uint32(id - 1), DirectoryID: [16]byte{byte(id)}, Address: fmt.Sprint("old", id), Run: 1,
+		Level: int16(meta.LevelPeerMin)}
 }
 
 func threeVoters(t *testing.T) *meta.Image {

@@ -33,7 +33,7 @@ func newLevelRig(t *testing.T) *levelRig {
 	}
 	const clusterID = "tTqpWdEeSP6Ylrk6T1tF7w"
 	log := slog.New(slog.DiscardHandler)
-	quorum, err := raftctl.Open(t.Context(), t.TempDir(), raftctl.Options{NodeID: 1, ClusterID: clusterID, Create: true, Transport: discardingTransport{}, Logger: log})
+	quorum, err := raftctl.Open(t.Context(), t.TempDir(), raftctl.Options{NodeID: 1, ClusterID: clusterID, Create: true, Level: meta.LevelFloor, Transport: discardingTransport{}, Logger: log})
 	check(err)
 	t.Cleanup(func() { quorum.Close() })
 	check(quorum.Ready(t.Context()))
@@ -42,7 +42,8 @@ func newLevelRig(t *testing.T) *levelRig {
 	for i := range nodes {
 		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
 		check(err)
-		nodes[i] = peer.Identity{ClusterID: clusterID, NodeID: int32(i + 1), Incarnation: uint32(i), DirectoryID: [16]byte{byte(i + 1)}, Address: listeners[i].Addr().String()}
+		nodes[i] = peer.Identity{ClusterID: clusterID, NodeID: int32(i + 1), Incarnation: uint32(i), DirectoryID: [16]byte{byte(i + 1)}, Address: listeners[i].Addr().String(),
+			Generation: quorum.Image().Generation(), Level: int16(meta.LevelPeerMin)}
 		_, err = quorum.Propose(t.Context(), meta.JoinCluster{ID: nodes[i].NodeID, DirectoryID: nodes[i].DirectoryID, PeerAddress: nodes[i].Address})
 		check(err)
 	}
@@ -101,14 +102,14 @@ func TestOlderPeersBlockFinalizationAndAreRejectedAfterIt(t *testing.T) {
 	}
 	r.learner.Store(&upgraded)
 	r.expect(t, "", func(ctx context.Context) error { return r.Finalize(ctx, meta.LevelMax, true) })
-	if r.image().Level() != meta.LevelInitial {
+	if r.image().Level() != meta.LevelFloor {
 		t.Fatal("the level was raised early")
 	}
 	if r.expect(t, "", finalize); r.image().Level() != meta.LevelMax {
 		t.Fatal("the level was not raised")
 	}
 
-	const rejection = "node 2 supports feature level 1, but the cluster was finalized"
+	const rejection = "node 2 supports feature level 5, but the cluster was finalized"
 	r.expect(t, "", dial)
 	r.learner.Store(&old) // restored from a backup, with its binary
 	r.expect(t, rejection, dial)
