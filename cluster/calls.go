@@ -53,7 +53,6 @@ func (c *peerCalls) init(n *Node) {
 	})
 	c.tokens = rpc.Handle(e, rpc.Tokens, n.serveTokens)
 	c.links = rpc.Handle(e, rpc.Links, func(context.Context, struct{}) ([]int32, error) { return n.linked(), nil })
-	rpc.Handle(e, rpc.Login, n.serveLogin)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

@@ -20,8 +20,6 @@ type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
 	Role              Role
-	// ClockMillis is the Unix time on the node. Only release 952a6aa reads it, and needs it once it has had Kerberos logins.
-	ClockMillis int64 `json:",omitempty"`
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
 	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
@@ -184,7 +182,7 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 		return nil, levelErr
 	}
 	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
-		Protections: &member.Protections, KeepsSecurity: levelErr != nil, ClockMillis: time.Now().UnixMilli()}
+		Protections: &member.Protections, KeepsSecurity: levelErr != nil}
 	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,6 @@ import (
 	"ringlog/cluster/controller"
 	"ringlog/cluster/peer"
 	"ringlog/internal/adminwire"
-	"ringlog/internal/auth/kerberos"
 	"ringlog/internal/base/ratelog"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -67,8 +66,6 @@ type Options struct {
 	ConflictsChanged func([]ConflictReport) error
 	// Waiting, if set, is called repeatedly while the startup waits for other nodes, and with nil when that has ended.
 	Waiting func(*adminwire.StartupWait)
-	// Replays records the Kerberos logins that older brokers report.
-	Replays *kerberos.ReplayCache
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger

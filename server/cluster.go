@@ -14,7 +14,6 @@ import (
 	"ringlog/cluster"
 	"ringlog/cluster/controller"
 	"ringlog/cluster/peer"
-	"ringlog/internal/auth/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
@@ -154,7 +153,6 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Stored: s.found.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, Waiting: s.metadata.noteWait,
 		ConflictsChanged:  s.metadata.applyConflictReports,
-		Replays:           cmp.Or(c.authority.Replays, kerberos.NewReplayCache()),
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
 		Security:          s.guard,

@@ -44,8 +44,7 @@ var (
 	Silence   = define("cluster.silence", meta.FeatureEarlyFencing.Level(), time.Second, anyNode|readOnly)
 	Links     = define("cluster.links", 4, 2*time.Second, anyNode|readOnly)
 	Stopping  = define("cluster.stopping", 6, time.Second, anyNode|readOnly)
-	KeyStores = define("cluster.key-stores", 6, 10*time.Second, anyNode|readOnly)                             // a repeat only reloads the files
-	Login     = define("cluster.login", meta.FeatureKerberosReplays.Level(), 3*time.Second, anyNode|readOnly) // a repeat at worst makes the client retry
+	KeyStores = define("cluster.key-stores", 6, 10*time.Second, anyNode|readOnly) // a repeat only reloads the files
 
 	LeaderFaults = define("broker.leader-faults", meta.FeatureStepDown.Level(), 3*time.Second, readOnly) // a repeated withdrawal changes nothing
 

@@ -202,7 +202,7 @@ func TestReleasedMethodsKeepTheirNamesAndLevels(t *testing.T) {
 			view.console.scan view.console.transactions view.view/broker view.view/group-history view.view/history view.view/lag
 			view.view/rebalances view.view/replicas view.view/stages view.view/topic-history view.view/topics`,
 		3: `broker.handover broker.leader-faults broker.outcomes broker.range broker.readable broker.salvage broker.trimmed
-			cluster.approval cluster.clock cluster.login cluster.notices cluster.ping cluster.revision cluster.settings cluster.silence
+			cluster.approval cluster.clock cluster.notices cluster.ping cluster.revision cluster.settings cluster.silence
 			cluster.tokens gateway.configure gateway.delete-group gateway.join gateway.lock gateway.relay gateway.settings gateway.settle
 			logs.drop logs.inspect logs.lost logs.replace logs.unlisted mirror.export mirror.queue share.epochs share.trace txn.claims
 			view.console.clients view.console.salvage view.console.search view.view/samples view.view/stalls`,

@@ -152,7 +152,7 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 	case a.RequireMutual:
 		return ErrNotMutual
 	}
-	login := Login{Client: e.Principal, Digest: digestOf(request.EncryptedAuthenticator.Cipher), Created: created, Skew: a.config.skew}
+	login := acceptedLogin{Client: e.Principal, Digest: digestOf(request.EncryptedAuthenticator.Cipher), Created: created, Skew: a.config.skew}
 	return a.replays.record(login, started, now)
 }
 

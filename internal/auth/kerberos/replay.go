@@ -2,7 +2,6 @@ package kerberos
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"sync"
@@ -18,12 +17,12 @@ const (
 
 var errForgotten = fmt.Errorf("possible replay: the authenticator is older than the replay cache; %w", ErrTransient)
 
-// Login identifies a login without mutual authentication. It is a peer message.
-type Login struct {
+// acceptedLogin identifies a login without mutual authentication.
+type acceptedLogin struct {
 	Client  string
 	Digest  digest // of the encrypted authenticator
 	Created time.Time
-	Skew    time.Duration // the clockskew of the broker that received it
+	Skew    time.Duration // the acceptor's clockskew
 }
 
 // ReplayCache remembers accepted authenticators in memory, and rejects timestamps from before its creation.
@@ -60,17 +59,8 @@ func NewReplayCache() *ReplayCache { return &ReplayCache{started: time.Now()} }
 // startedAt returns the time of the cache's creation by the present clock, which may have been corrected since.
 func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.Since(c.started)) }
 
-// Vote records a login that another broker received. An error means that this node cannot tell whether it is new.
-func (c *ReplayCache) Vote(login Login) (isNew bool, err error) {
-	now := time.Now()
-	if err = c.record(login, c.startedAt(now), now); errors.Is(err, errReplay) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
 // record succeeds at most once for a login.
-func (c *ReplayCache) record(login Login, started, now time.Time) error {
+func (c *ReplayCache) record(login acceptedLogin, started, now time.Time) error {
 	if login.Created.Before(started) {
 		return fmt.Errorf("possible replay from before the restart: the client's clock must be past %s; %w", started.UTC().Format(time.RFC3339Nano), ErrTransient)
 	}

@@ -30,14 +30,13 @@ func TestLoginAfterClockWasAheadAtStartup(t *testing.T) {
 	check(t, err)
 }
 
-func TestVoteOnDigestDroppedForSmallerClockskew(t *testing.T) {
-	voter, now := newTestAcceptor(t).replays, time.Now()
-	old := Login{Created: now.Add(-10 * time.Minute), Skew: time.Hour}
-	for _, login := range []Login{old, {Digest: digest{1}, Created: now, Skew: time.Second}} {
-		_, err := voter.Vote(login)
-		check(t, err)
+func TestReplayOfDigestDroppedForSmallerClockskew(t *testing.T) {
+	cache, now := newTestAcceptor(t).replays, time.Now()
+	old := acceptedLogin{Created: now.Add(-10 * time.Minute), Skew: time.Hour}
+	for _, login := range []acceptedLogin{old, {Digest: digest{1}, Created: now, Skew: time.Second}} {
+		check(t, cache.record(login, cache.started, now))
 	}
-	if _, err := voter.Vote(old); !errors.Is(err, errForgotten) {
+	if err := cache.record(old, cache.started, now); !errors.Is(err, errForgotten) {
 		t.Errorf("replay: %v", err)
 	}
 }
