@@ -93,7 +93,7 @@ func (e *Endpoint) Serve(ctx context.Context, from int32, method string, body []
 	if methods[method] != nil {
 		return nil, ErrStarting
 	}
-	return nil, fmt.Errorf("unknown peer method %.64q from node %d", method, from) // release 6d14751 matches this text
+	return nil, fmt.Errorf("unknown peer method %.64q from node %d", method, from)
 }
 
 func newStub[Q, R any](e *Endpoint, m *Method, serve func(context.Context, Q) (R, error)) Stub[Q, R] {

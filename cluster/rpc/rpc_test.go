@@ -182,7 +182,6 @@ func TestOnlyReadsAreRepeatedAndOnlyAfterAConnectionError(t *testing.T) {
 	}
 }
 
-// Release 6d14751 takes a broker whose error has this text for an older release.
 func TestOnlyAMethodOutsideTheTableIsUnknown(t *testing.T) {
 	var e Endpoint
 	if _, err := e.Serve(t.Context(), 1, GatewayAppend.Name, nil); !errors.Is(err, ErrStarting) {
@@ -193,24 +192,20 @@ func TestOnlyAMethodOutsideTheTableIsUnknown(t *testing.T) {
 	}
 }
 
-func TestReleasedMethodsKeepTheirNamesAndLevels(t *testing.T) {
-	for level, names := range map[meta.FeatureLevel]string{
-		1: "broker.survey cluster.await cluster.heartbeat cluster.progress lag.observe lag.snapshot tier-status txn.markers txn.verify",
-		2: `broker.logs cluster.digest cluster.history drain gateway.append gateway.commit gateway.committed gateway.fetch gateway.probe
-			lag.observe-many lag.versions mirror.count mirror.offsets mirror.report share.letters share.load share.redrive share.states
-			share.status share.store tier-confirm view.console.commit view.console.group view.console.groups view.console.produce
-			view.console.scan view.console.transactions view.view/broker view.view/group-history view.view/history view.view/lag
-			view.view/rebalances view.view/replicas view.view/stages view.view/topic-history view.view/topics`,
-		3: `broker.handover broker.leader-faults broker.outcomes broker.range broker.readable broker.salvage broker.trimmed
-			cluster.approval cluster.clock cluster.notices cluster.ping cluster.revision cluster.settings cluster.silence
-			cluster.tokens gateway.configure gateway.delete-group gateway.join gateway.lock gateway.relay gateway.settings gateway.settle
-			logs.drop logs.inspect logs.lost logs.replace logs.unlisted mirror.export mirror.queue share.epochs share.trace txn.claims
-			view.console.clients view.console.salvage view.console.search view.view/samples view.view/stalls`,
-		4: `cluster.links`,
-	} {
-		added := slices.DeleteFunc(slices.Sorted(maps.Keys(methods)), func(name string) bool { return !Supported(name, level) || Supported(name, level-1) })
-		if !slices.Equal(added, strings.Fields(names)) {
-			t.Errorf("the release of level %d added %q, but the table has %q", level, strings.Fields(names), added)
-		}
+func TestReleasedMethodsKeepTheirNames(t *testing.T) {
+	released := strings.Fields(`broker.handover broker.leader-faults broker.logs broker.outcomes broker.range broker.readable broker.salvage broker.survey
+		broker.trimmed cluster.approval cluster.await cluster.clock cluster.digest cluster.heartbeat cluster.history cluster.links
+		cluster.notices cluster.ping cluster.progress cluster.revision cluster.settings cluster.silence cluster.tokens drain
+		gateway.append gateway.commit gateway.committed gateway.configure gateway.delete-group gateway.fetch gateway.join
+		gateway.lock gateway.probe gateway.relay gateway.settings gateway.settle lag.observe lag.observe-many lag.snapshot
+		lag.versions logs.drop logs.inspect logs.lost logs.replace logs.unlisted mirror.count mirror.export mirror.offsets
+		mirror.queue mirror.report share.epochs share.letters share.load share.redrive share.states share.status share.store
+		share.trace tier-confirm tier-status txn.claims txn.markers txn.verify view.console.clients view.console.commit
+		view.console.group view.console.groups view.console.produce view.console.salvage view.console.scan view.console.search
+		view.console.transactions view.view/broker view.view/group-history view.view/history view.view/lag view.view/rebalances
+		view.view/replicas view.view/samples view.view/stages view.view/stalls view.view/topic-history view.view/topics`)
+	supported := slices.DeleteFunc(slices.Sorted(maps.Keys(methods)), func(name string) bool { return !Supported(name, meta.LevelPeerMin) })
+	if !slices.Equal(supported, released) {
+		t.Errorf("release 0.8.0 serves %q, but the table has %q", released, supported)
 	}
 }
