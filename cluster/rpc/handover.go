@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"ringlog/meta"
@@ -23,8 +22,8 @@ type HandoverItem struct {
 type HandoverStub = Stub[[]HandoverItem, []bool]
 
 // RequestHandovers sends each item to its partition's leader in image, and returns how many were carried out. Nobody
-// can vouch for a successor if the leader runs an older release, or if there is none. For those partitions it returns
-// the election of the first in-sync candidate that has a log, which the caller may propose.
+// can vouch for a successor in a partition without a leader. For those it returns the election of the first in-sync
+// candidate that has a log, which the caller may propose.
 func RequestHandovers(ctx context.Context, stub HandoverStub, image *meta.Image, items []HandoverItem) (done int, rest meta.ElectLeaders) {
 	byLeader := map[int32][]HandoverItem{}
 	var leaders []int32
@@ -33,15 +32,22 @@ func RequestHandovers(ctx context.Context, stub HandoverStub, image *meta.Image,
 		if p == nil {
 			continue
 		}
+		if p.Leader == meta.NoLeader {
+			at := slices.IndexFunc(item.Candidates, func(broker int32) bool {
+				log, _ := p.Log(broker)
+				return log.Made && slices.Contains(p.ISR, broker)
+			})
+			if at >= 0 {
+				rest.Elections = append(rest.Elections, meta.Election{Topic: item.Topic, Partition: item.Partition, Leader: item.Candidates[at]})
+			}
+			continue
+		}
 		if byLeader[p.Leader] == nil {
 			leaders = append(leaders, p.Leader)
 		}
 		byLeader[p.Leader] = append(byLeader[p.Leader], item)
 	}
-	counts, failures := Each(leaders, func(leader int32) (count int, err error) {
-		if leader == meta.NoLeader {
-			return 0, ErrUnsupported
-		}
+	counts, _ := Each(leaders, func(leader int32) (count int, err error) {
 		for chunk := range slices.Chunk(byLeader[leader], handoversPerCall) {
 			moved, err := stub.Call(ctx, leader, chunk)
 			if err != nil {
@@ -51,20 +57,8 @@ func RequestHandovers(ctx context.Context, stub HandoverStub, image *meta.Image,
 		}
 		return count, nil
 	})
-	for _, leader := range leaders {
-		if done += counts[leader]; !errors.Is(failures[leader], ErrUnsupported) {
-			continue
-		}
-		for _, item := range byLeader[leader] {
-			p := item.PartitionIn(image)
-			at := slices.IndexFunc(item.Candidates, func(broker int32) bool {
-				log, _ := p.Log(broker)
-				return log.Made && slices.Contains(p.ISR, broker)
-			})
-			if at >= 0 {
-				rest.Elections = append(rest.Elections, meta.Election{Topic: item.Topic, Partition: item.Partition, Leader: item.Candidates[at]})
-			}
-		}
+	for _, count := range counts {
+		done += count
 	}
 	return done, rest
 }
