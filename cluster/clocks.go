@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 
 	"ringlog/cluster/expiry"
 	"ringlog/cluster/rpc"
@@ -25,9 +24,6 @@ func (n *Node) ReadClocks(ctx context.Context, members []meta.Member, monotonicM
 	readings, _ := rpc.Each(others, func(node int32) (expiry.Reading, error) {
 		sent := monotonicMillis()
 		report, err := rpc.Remote[struct{}, expiry.Report](&n.calls.endpoint, rpc.Clock).Call(ctx, node, struct{}{})
-		if errors.Is(err, rpc.ErrUnsupported) {
-			return expiry.Reading{Older: true}, nil
-		}
 		return expiry.Reading{Report: report, At: (sent + monotonicMillis()) / 2}, err
 	})
 	return readings

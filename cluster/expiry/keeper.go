@@ -26,8 +26,6 @@ type Reading struct {
 	Report
 	// At is the monotonic time halfway through the call.
 	At int64
-	// Older says that the node runs a release without the call. Report is then zero.
-	Older bool
 }
 
 func (r Reading) origin() int64 { return r.WallMillis - r.At }
@@ -75,8 +73,6 @@ type Keeper struct {
 	pausedAt int64
 	// peers has the last settings of each broker, so that they also count while it is down.
 	peers map[int32]meta.RetentionSettings
-	// older has the members that ran an older release when they last responded.
-	older map[int32]bool
 	// peerIndex is the highest metadata index among the readings of the last round, or 0.
 	peerIndex uint64
 	// behind says that this node may lack a change of a topic's retention that a peer has.
@@ -88,7 +84,7 @@ type Keeper struct {
 // New returns a Keeper that allows no expiry before its first step.
 func New(id int32, record Record, wallMillis, at int64) *Keeper {
 	k := &Keeper{id: id, round: Round{WallMillis: wallMillis, At: at}, waited: record.WaitedMillis, pausedAt: at,
-		peers: map[int32]meta.RetentionSettings{}, older: map[int32]bool{}}
+		peers: map[int32]meta.RetentionSettings{}}
 	maps.Copy(k.peers, record.Peers)
 	if k.time.origin = record.Millis - at; record.Millis <= 0 {
 		k.time.origin = k.ownOrigin()
@@ -205,7 +201,7 @@ func (k *Keeper) waitLeft() int64 {
 func (k *Keeper) stepInCluster() {
 	origins, lent := []int64{k.ownOrigin()}, []int64(nil)
 	for _, m := range k.round.Members {
-		if r, ok := k.round.Readings[m.ID]; ok && !r.Older {
+		if r, ok := k.round.Readings[m.ID]; ok {
 			if origins = append(origins, r.origin()); r.AgreedMillis > 0 {
 				lent = append(lent, r.AgreedMillis-r.At)
 			}
@@ -298,7 +294,7 @@ func (k *Keeper) Confirm(operatorMillis int64) error {
 // dissenter returns the first peer of the last round whose clock is far from origin.
 func (k *Keeper) dissenter(origin int64) (id int32, offset int64, found bool) {
 	for _, m := range k.round.Members {
-		if r, ok := k.round.Readings[m.ID]; ok && !r.Older && !near(r.origin(), origin, toleranceMillis) {
+		if r, ok := k.round.Readings[m.ID]; ok && !near(r.origin(), origin, toleranceMillis) {
 			return m.ID, r.origin() - origin, true
 		}
 	}

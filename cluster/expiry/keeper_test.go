@@ -120,14 +120,10 @@ func TestNodeWithoutAMajorityStampsWithAPeersAgreedTime(t *testing.T) {
 	}
 }
 
-func TestOlderReleasesPauseExpiryUntilConfirmed(t *testing.T) {
+func TestSilentPeersPauseExpiryUntilConfirmed(t *testing.T) {
 	r := newRig(t, 3, 0, nil)
-	r.offsets, r.reports = map[int32]int64{2: 0, 3: 0}, map[int32]Reading{2: {Older: true}, 3: {Older: true}}
 	r.pass(minute)
-	r.expect(0, adminwire.PauseOlderRelease)
-	if status := r.Status(); !status.Alarming() || len(r.PeerSettings()) > 0 {
-		t.Errorf("%+v, %v: want an alarm, and this broker's own size retention", status, r.PeerSettings())
-	}
+	r.expect(0, adminwire.PauseUnreachable)
 	if r.Confirm(r.wall()+hour) == nil {
 		t.Error("confirmed with another time")
 	}
@@ -137,7 +133,7 @@ func TestOlderReleasesPauseExpiryUntilConfirmed(t *testing.T) {
 	r.offset = day
 	r.pass(30 * day)
 	r.expect(0, "")
-	r.offset, r.reports[2] = 0, Reading{}
+	r.offset, r.offsets = 0, map[int32]int64{2: 0}
 	r.pass(second)
 	if r.expect(0, ""); r.Status().Confirmed {
 		t.Error("the confirmation outlasts a majority")
@@ -270,17 +266,4 @@ func TestClockBehindTheRecordedTimeIsReplacedForStamps(t *testing.T) {
 	r.offset, r.offsets[2] = 0, 365*day // a peer does not overrule a plausible clock
 	r.restart(day)
 	r.expect(0, adminwire.PauseClocksDiffer)
-}
-
-func TestFirstUpgradedBrokerDoesNotExpireByItsOwnSettings(t *testing.T) {
-	r := newRig(t, 3, 0, nil)
-	for id := int32(7); id <= 9; id++ {
-		r.members = append(r.members, meta.Member{ID: id, Role: meta.RoleController})
-	}
-	r.offsets, r.reports = map[int32]int64{2: 0, 3: 0, 7: 0, 8: 0, 9: 0}, map[int32]Reading{2: {Older: true}, 3: {Older: true}}
-	r.pass(second)
-	r.expect(0, adminwire.PauseOlderRelease)
-	r.reports[2] = Reading{}
-	r.pass(second)
-	r.expect(0, "")
 }

@@ -3,7 +3,6 @@ package expiry
 import (
 	"fmt"
 	"maps"
-	"slices"
 
 	"ringlog/internal/adminwire"
 )
@@ -22,9 +21,7 @@ func (k *Keeper) Status() adminwire.Expiry {
 	status.OffsetMillis = k.ownOrigin() - k.time.origin
 	status.WrongClocks = map[int32]int64{k.id: status.OffsetMillis}
 	for id, r := range k.round.Readings { // any order: the result is a map
-		if !r.Older {
-			status.WrongClocks[id] = r.origin() - k.time.origin
-		}
+		status.WrongClocks[id] = r.origin() - k.time.origin
 	}
 	maps.DeleteFunc(status.WrongClocks, func(_ int32, offset int64) bool { return near(offset, 0, toleranceMillis) })
 	return status
@@ -44,14 +41,11 @@ func (k *Keeper) explainPause() (adminwire.PauseCause, string) {
 	if k.cutOff {
 		return adminwire.PauseUnreachable, "it reaches no majority of the voters, so it may not know that a retention was raised"
 	}
-	if k.round.At < k.majorityUntil && !k.settingsKnown() {
+	if k.round.At < k.majorityUntil && !k.settingsAgreed() {
 		return adminwire.PauseSettings, fmt.Sprintf("the retention settings of brokers %v are unknown", k.unknownBrokers())
 	}
 	if id, offset, found := k.dissenter(k.ownOrigin()); found {
 		return adminwire.PauseClocksDiffer, fmt.Sprintf("no majority agrees on the time, and the clock of node %d is %s its own", id, adminwire.DescribeOffset(offset))
-	}
-	if len(k.older) > 0 {
-		return adminwire.PauseOlderRelease, fmt.Sprintf("nodes %v run an older release, which does not tell its time or settings", slices.Sorted(maps.Keys(k.older)))
 	}
 	return adminwire.PauseUnreachable, fmt.Sprintf("only %d of %d nodes tell their time", len(k.round.Readings)+1, len(k.round.Members))
 }
