@@ -31,23 +31,21 @@ func TestHandshakeTellsWhichMethodsAPeerHas(t *testing.T) {
 	r.expect(t, "unknown peer method", call(rpc.Stopping))
 }
 
-func TestDigestIsComparedAfterARejectionUnlessTheControllerIsOlder(t *testing.T) {
-	for first, want := range map[error]error{peer.Rejection(errStarting.Error()): raftctl.ErrDiverged, rpc.ErrUnsupported: nil} {
-		synctest.Test(t, func(t *testing.T) {
-			n := offlineNode(t, raftctl.Options{NodeID: 1})
-			mustPropose(t, n, meta.DeleteTopics{})
-			n.options.Self.NodeID = 2 // it has the metadata of controller 1
-			n.calls.init(n)
-			calls := 0
-			n.calls.endpoint.Send = func(context.Context, int32, string, []byte) ([]byte, error) {
-				if calls++; calls == 1 {
-					return nil, first
-				}
-				return json.Marshal(digest{Index: n.image().Index})
+func TestDigestIsComparedAfterARejection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := offlineNode(t, raftctl.Options{NodeID: 1})
+		mustPropose(t, n, meta.DeleteTopics{})
+		n.options.Self.NodeID = 2 // it has the metadata of controller 1
+		n.calls.init(n)
+		calls := 0
+		n.calls.endpoint.Send = func(context.Context, int32, string, []byte) ([]byte, error) {
+			if calls++; calls == 1 {
+				return nil, peer.Rejection(errStarting.Error())
 			}
-			if err := n.checkDigest(t.Context()); !errors.Is(err, want) || calls == 0 {
-				t.Errorf("after %q: %v with %d calls, want %v", first, err, calls, want)
-			}
-		})
-	}
+			return json.Marshal(digest{Index: n.image().Index})
+		}
+		if err := n.checkDigest(t.Context()); !errors.Is(err, raftctl.ErrDiverged) {
+			t.Errorf("%v after %d calls, want %v", err, calls, raftctl.ErrDiverged)
+		}
+	})
 }

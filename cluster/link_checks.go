@@ -2,12 +2,10 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"ringlog/cluster/restart"
-	"ringlog/cluster/rpc"
 	"ringlog/meta"
 )
 
@@ -42,13 +40,11 @@ func (n *Node) CheckOwnLinks(image *meta.Image) error {
 	return nil
 }
 
-// CheckLinks returns an error unless each of the nodes is connected to all the others. Older releases cannot be asked.
+// CheckLinks returns an error unless each of the nodes is connected to all the others.
 func (n *Node) CheckLinks(ctx context.Context, nodes []int32) error {
 	links, failures := n.calls.links.CallEach(ctx, nodes, struct{}{})
 	for _, from := range nodes {
-		if err := failures[from]; errors.Is(err, rpc.ErrUnsupported) {
-			continue
-		} else if err != nil {
+		if err := failures[from]; err != nil {
 			return fmt.Errorf("node %d does not report its connections: %w", from, err)
 		}
 		for _, to := range nodes {

@@ -71,7 +71,7 @@ func digestOf(image *meta.Image) digest {
 }
 
 // checkDigest compares the current metadata with the controller's. Raft takes two logs for equal if their terms are,
-// which copies from different times can satisfy by chance. Older releases cannot be asked.
+// which copies from different times can satisfy by chance.
 func (n *Node) checkDigest(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -81,9 +81,6 @@ func (n *Node) checkDigest(ctx context.Context) error {
 			return nil // the others compare theirs with this one
 		}
 		theirs, err := n.calls.digest.Call(ctx, before.ControllerID, struct{}{})
-		if errors.Is(err, rpc.ErrUnsupported) {
-			return nil
-		}
 		for _, image := range []*meta.Image{before, n.image()} {
 			if err != nil {
 				break
