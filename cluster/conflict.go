@@ -66,8 +66,7 @@ func (n *Node) ReportConflict(ctx context.Context, quorum *meta.Image, conflict 
 				return
 			}
 			peer.CloseWith(ctx, conn)
-			understood := supportedLevel(found).Has(meta.FeatureRevisions) // an older release would take it for a request to join
-			if understood && peer.WriteJSON(conn, joinRequest{Conflict: &conflict}) == nil {
+			if !isOlderRelease(found) && peer.WriteJSON(conn, joinRequest{Conflict: &conflict}) == nil {
 				_ = peer.WriteJSON(conn, withdrawal) // the caller repeats it
 			}
 		})
@@ -164,7 +163,7 @@ func (n *Node) watchRevision() {
 			continue
 		}
 		image := n.image()
-		if !image.HasRevisions() || image.ControllerID < 0 || image.ControllerID == n.id() {
+		if image.ControllerID < 0 || image.ControllerID == n.id() {
 			continue
 		}
 		if lost, err := n.calls.revision.Call(n.ctx, image.ControllerID, image.Revision()); err == nil && lost {

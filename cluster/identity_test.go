@@ -104,12 +104,6 @@ func TestChooseMembers(t *testing.T) {
 	expect(t, "two quorums", err, "different generations")
 	_, err = chooseMembers(member(1), "c", []sighting{see(1, "rerun"), see(2, "serving")})
 	expect(t, "a copy rejoins", err, "recover --copy")
-
-	older, current := see(2, "serving"), see(3, "serving")
-	older.Level, current.Level = int16(meta.LevelRecovery), int16(meta.LevelMax)
-	if members, _ = chooseMembers(self, "", []sighting{older, current}); len(members) != 1 || members[0].NodeID != 3 {
-		t.Errorf("got %v; want only the member that checks the other copies", members)
-	}
 }
 
 func TestSeedsMustBeDistinctNodes(t *testing.T) {

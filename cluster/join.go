@@ -20,7 +20,7 @@ type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
 	Role              Role
-	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
+	// Preview asks for the metadata without joining.
 	Preview bool `json:",omitempty"`
 	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
 	Protections *string `json:",omitempty"`
@@ -152,10 +152,6 @@ func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (membe
 		case s.ClusterID != "":
 			members, clusterID = append(members, s), s.ClusterID
 		}
-	}
-	current := func(s sighting) bool { return meta.FeatureLevel(s.Level).Has(meta.FeatureReviewedReplicas) }
-	if slices.ContainsFunc(members, func(s sighting) bool { return current(s) && s.HasQuorum }) {
-		members = slices.DeleteFunc(members, func(s sighting) bool { return !current(s) }) // they would admit what checkOtherCopies rejects
 	}
 	return members, nil
 }

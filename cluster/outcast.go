@@ -34,9 +34,6 @@ func (n *Node) checkOutcast(quorum *raftctl.Controller) error {
 // compareWith returns raftctl.ErrDiverged if the quorum of a member lacks changes that this node has applied. done is
 // false if another attempt may find out more. quorum is nil if the member has not sent its metadata.
 func (n *Node) compareWith(ctx context.Context, member peer.Identity) (quorum *meta.Image, done bool, err error) {
-	if !supportedLevel(member).Has(meta.FeatureRevisions) { // an older release would admit this node instead of sending a preview
-		return nil, true, nil
-	}
 	own := n.image() // first, so that the preview cannot be older
 	snapshot, err := n.join(ctx, member.Address, RejoinOptions{Preview: true})
 	if err != nil {
