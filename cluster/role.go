@@ -10,7 +10,7 @@ import (
 // Role is the process.roles of a node.
 type Role struct {
 	Wanted meta.Role
-	// Stated is false if the setting is absent. Older releases send neither field.
+	// Stated is false if the setting is absent.
 	Stated bool
 }
 
@@ -36,7 +36,7 @@ func (r Role) checkStored(stored *meta.Image, node int32) error {
 	return err
 }
 
-// recordRole stores this node's role in the metadata: now, or else when the upgrade is finalized.
+// recordRole stores this node's role in the metadata.
 func (n *Node) recordRole(ctx context.Context) error {
 	image, role := n.image(), n.options.Role.Wanted
 	m, _ := image.Member(n.id())
@@ -46,18 +46,7 @@ func (n *Node) recordRole(ctx context.Context) error {
 	if m.Role == role {
 		return nil
 	}
-	command := meta.SetRole{ID: m.ID, DirectoryID: m.DirectoryID, Role: role}
-	if image.Finalized(meta.FeatureRoles) {
-		return n.Insist(ctx, command)
-	}
-	n.running.Go(func() {
-		for sleep(n.ctx, watchInterval) {
-			if n.image().Finalized(meta.FeatureRoles) && n.Insist(n.ctx, command) == nil {
-				return
-			}
-		}
-	})
-	return nil
+	return n.Insist(ctx, meta.SetRole{ID: m.ID, DirectoryID: m.DirectoryID, Role: role})
 }
 
 // RegisterController makes this process the dedicated controller of its node id.
