@@ -16,7 +16,7 @@ const probePause = 500 * time.Millisecond
 func (n *Node) watchReachability() {
 	for pause := time.Duration(0); n.reach.wait(n.ctx, pause); {
 		self, registered := n.image().Broker(n.id())
-		if pause = time.Minute; !registered || self.Epoch != n.epoch.Load() || !n.image().Finalized(meta.FeatureStepDown) {
+		if pause = time.Minute; !registered || self.Epoch != n.epoch.Load() {
 			continue
 		}
 		var peers []int32
