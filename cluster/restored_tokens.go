@@ -115,7 +115,7 @@ func mayRevokeTokens(command meta.Command) bool {
 // confirmRevocation waits until a majority of the voters has applied a committed command that may revoke tokens.
 // A restored quorum silently overwrites an entry that a voter has only stored.
 func (n *Node) confirmRevocation(ctx context.Context, command meta.Command) error {
-	if !mayRevokeTokens(command) || !n.image().Finalized(meta.FeatureDelegationTokens) {
+	if !mayRevokeTokens(command) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
