@@ -228,13 +228,11 @@ func TestShortLease(t *testing.T) {
 	}
 }
 
-func TestNoShortLeaseBeforeFinalizationOrInASmallQuorum(t *testing.T) {
-	old, small := newScene(t, 3), newScene(t, 2)
-	small.apply(meta.RaiseLevel{Level: meta.LevelMax})
-	for _, s := range []*scene{old, small} {
-		if l := new(ShortLease); l.Begin(s.now, s.image, s.beat(0).Process, testSilence) != nil || l.Expiry() != 0 {
-			t.Errorf("level %d, %d nodes: the broker pings", s.image.Level(), len(s.image.Nodes()))
-		}
+func TestNoShortLeaseInASmallQuorum(t *testing.T) {
+	s := newScene(t, 2)
+	s.apply(meta.RaiseLevel{Level: meta.LevelMax})
+	if l := new(ShortLease); l.Begin(s.now, s.image, s.beat(0).Process, testSilence) != nil || l.Expiry() != 0 {
+		t.Error("the broker pings")
 	}
 }
 

@@ -79,7 +79,7 @@ func (l *ShortLease) Begin(now time.Duration, image *meta.Image, self Process, t
 	voters, _ := image.Voters()
 	r := &Round{Ping: Ping{self, timeout, voters}, sent: now, terms: make(map[int32]uint64)}
 	if l.expiry == 0 {
-		if _, isBroker := image.Broker(self.ID); !isBroker || self.Epoch == 0 || timeout == 0 || len(voters) < votersMin || !image.Finalized(meta.FeatureEarlyFencing) {
+		if _, isBroker := image.Broker(self.ID); !isBroker || self.Epoch == 0 || timeout == 0 || len(voters) < votersMin {
 			return nil
 		}
 		l.expiry, l.voters = now+r.lease(), voters
