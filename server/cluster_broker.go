@@ -53,16 +53,14 @@ func (s *Server) servePeers() {
 func (s *Server) quorumStatus() broker.QuorumStatus {
 	status := s.controller.Status()
 	var silent []int32
-	var pending map[int32]map[string]string
 	if s.cluster != nil {
 		var probes sync.WaitGroup
 		probes.Go(func() { silent = s.cluster.SilentControllers(context.Background()) })
-		probes.Go(func() { pending = s.cluster.PendingSettings(context.Background()) })
 		status = s.cluster.QuorumStatus()
 		probes.Wait()
 	}
 	return broker.QuorumStatus{LeaderID: status.LeaderID, Term: status.Term, Committed: status.Committed, Applied: s.controller.Image().Index,
-		Voters: status.Voters, Matched: status.Matched, Silent: silent, PendingSettings: pending}
+		Voters: status.Voters, Matched: status.Matched, Silent: silent}
 }
 
 // metadataStatus is this node's own view of the quorum. It waits for no peer.
