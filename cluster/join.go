@@ -24,7 +24,7 @@ type joinRequest struct {
 	Preview bool `json:",omitempty"`
 	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
 	Protections *string `json:",omitempty"`
-	// KeepsSecurity is set if the node needs meta.FeatureKeptSecurity.
+	// KeepsSecurity is set by a node of release 0.8.0 that needs meta.FeatureKeptSecurity. This release raises the level instead.
 	KeepsSecurity bool `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
 	Conflict *adminwire.MetadataConflict `json:",omitempty"`
@@ -46,7 +46,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) || errors.Is(err, ErrSecurityLevel) ||
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) ||
 		errors.Is(err, ErrPeerSecurity) || errors.Is(err, errOlderRelease)
 }
 
@@ -123,10 +123,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	case err != nil && !n.options.Founding.Alone:
 		return nil, err
 	}
-	if err = n.mayFound(ctx, seen, founding); err == nil && !n.foundingLevel.Has(meta.FeatureKeptSecurity) {
-		err = n.needsKeptSecurity()
-	}
-	return nil, err
+	return nil, n.mayFound(ctx, seen, founding)
 }
 
 // chooseMembers returns the nodes to join through. A generation that has a quorum takes precedence over the others.
@@ -170,15 +167,8 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 	if err := n.checkProtections(sighting{Identity: member}); err != nil {
 		return nil, err
 	}
-	levelErr := n.needsKeptSecurity()
-	if levelErr != nil && !supportedLevel(member).Has(meta.FeatureKeptSecurity) {
-		if !member.HasQuorum { // it may be a stale node of a cluster that has since been finalized
-			return nil, fmt.Errorf("peer %s runs an older release and reports no quorum; %v", address, ErrSecurityLevel)
-		}
-		return nil, levelErr
-	}
 	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
-		Protections: &member.Protections, KeepsSecurity: levelErr != nil}
+		Protections: &member.Protections}
 	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
@@ -189,8 +179,6 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 		return nil, fmt.Errorf("%w: %w", meta.ErrDuplicateNode, response.Rejection)
 	case response.LastCopy:
 		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
-	case response.NotFinalized && levelErr != nil:
-		return nil, levelErr
 	case response.WrongRole:
 		return nil, fmt.Errorf("%w%s", meta.ErrRole, strings.TrimPrefix(string(response.Rejection), meta.ErrRole.Error()))
 	case response.Rejection != "":
@@ -221,7 +209,7 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
 		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
-		response.NotFinalized = errors.Is(err, ErrSecurityLevel)
+		response.NotFinalized = errors.Is(err, errSecurityLevel)
 	}
 	return peer.WriteJSON(conn, response)
 }
@@ -242,7 +230,7 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 		return raftctl.Snapshot{}, errProtectionsChanged
 	}
 	if request.KeepsSecurity && !n.image().Finalized(meta.FeatureKeptSecurity) {
-		return raftctl.Snapshot{}, ErrSecurityLevel
+		return raftctl.Snapshot{}, errSecurityLevel
 	}
 	if request.Preview {
 		return n.quorum.Load().Snapshot(ctx)

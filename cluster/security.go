@@ -12,8 +12,8 @@ import (
 // ErrSecurityRemoved is wrapped by the errors of a SecurityGuard.
 var ErrSecurityRemoved = errors.New("this configuration would turn off security")
 
-// ErrSecurityLevel is for a node that keeps its security, in a cluster that older releases could join.
-var ErrSecurityLevel = fmt.Errorf("%s needs feature level %d", meta.KeepSecurityConfig, meta.FeatureKeptSecurity.Level())
+// errSecurityLevel rejects joinRequest.KeepsSecurity until the level is raised to the floor.
+var errSecurityLevel = fmt.Errorf("%s needs feature level %d", meta.KeepSecurityConfig, meta.FeatureKeptSecurity.Level())
 
 var errProtectionsChanged = errors.New("the cluster's recorded security has changed since the handshake")
 
@@ -25,8 +25,6 @@ type SecurityGuard interface {
 	CheckPeer(announced string) error
 	// CheckOwn takes a member's copy of this node's record. It fails if the node has settled without some of that.
 	CheckOwn(record string) error
-	// NeedsFeature returns the ErrSecurityLevel for a cluster without meta.FeatureKeptSecurity, or nil if the node can run there.
-	NeedsFeature() error
 	// Settle is the last check, with current metadata. It returns this node's meta.ProtectionsSetting.
 	Settle(*meta.Image) (string, error)
 }
@@ -52,13 +50,6 @@ func (n *Node) checkProtections(peers ...sighting) error {
 		}
 	}
 	return nil
-}
-
-func (n *Node) needsKeptSecurity() error {
-	if n.options.Security == nil {
-		return nil
-	}
-	return n.options.Security.NeedsFeature()
 }
 
 func (n *Node) settleProtections(ctx context.Context) error {

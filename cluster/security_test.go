@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"net"
 	"testing"
 
 	"ringlog/cluster/peer"
@@ -14,12 +13,10 @@ import (
 // fakeGuard lacks every protection that it hears of.
 type fakeGuard struct {
 	announced string
-	levelErr  error
 }
 
 func (g *fakeGuard) Announce(*meta.Image) string        { return g.announced }
 func (g *fakeGuard) CheckOwn(record string) error       { return g.CheckPeer(record) }
-func (g *fakeGuard) NeedsFeature() error                { return g.levelErr }
 func (g *fakeGuard) Settle(*meta.Image) (string, error) { return "", nil }
 
 func (g *fakeGuard) CheckPeer(announced string) error {
@@ -40,25 +37,13 @@ func (c *tokenCluster) attachQuorum(n *Node, options raftctl.Options) {
 func TestSecurityIsCheckedBeforeJoiningOrFounding(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
-	voter, old := c.emptyNode(2, 1), c.emptyNode(4, 1)
 	secured := c.emptyNode(3, 1, func(o *Options) { o.Security = &fakeGuard{announced: "clients.tls"} })
-	below := meta.FeatureKeptSecurity.Level() - 1
-	c.attachQuorum(voter, raftctl.Options{Create: true, Level: below})
-	self := old.identity()
-	self.Level = int16(below)
-	old.self.Store(&self)
-	var added *Node
-	for seed, want := range map[*Node]error{voter: ErrSecurityLevel, secured: ErrSecurityRemoved, old: ErrSecurityLevel} {
-		added = c.emptyNode(1, 1, func(o *Options) {
-			o.Security, o.Founding.Named = &fakeGuard{levelErr: ErrSecurityLevel}, true
-			o.Seeds = []string{o.Self.Address, seed.identity().Address}
-		})
-		if _, err := added.discover(c.ctx, "", &candidacy{}); !errors.Is(err, want) || !final(err) {
-			t.Errorf("with node %d: %v, want %v", seed.id(), err, want)
-		}
-	}
-	if _, joined := voter.image().Member(added.id()); joined {
-		t.Error("the node has joined")
+	added := c.emptyNode(1, 1, func(o *Options) {
+		o.Security, o.Founding.Named = &fakeGuard{}, true
+		o.Seeds = []string{o.Self.Address, secured.identity().Address}
+	})
+	if _, err := added.discover(c.ctx, "", &candidacy{}); !errors.Is(err, ErrSecurityRemoved) || !final(err) {
+		t.Errorf("founding with a node that has a record: %v", err)
 	}
 	c.attachQuorum(secured, raftctl.Options{Create: true, Level: meta.LevelMax})
 	if _, err := added.join(c.ctx, secured.identity().Address, RejoinOptions{Preview: true}); !errors.Is(err, ErrSecurityRemoved) {
@@ -66,21 +51,13 @@ func TestSecurityIsCheckedBeforeJoiningOrFounding(t *testing.T) {
 	}
 }
 
-func TestSecurityLevelOfAStaleNodeDoesNotEndAJoin(t *testing.T) {
+func TestJoinThatNeedsKeptSecurityIsRejectedBeforeTheRaise(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
-	added := c.emptyNode(1, 1)
-	added.options.Security = &fakeGuard{levelErr: ErrSecurityLevel}
-	for _, hasQuorum := range []bool{false, true} {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		c.check(err)
-		go peer.New(peer.Options{
-			Self:  func() peer.Identity { return peer.Identity{Level: 2, HasQuorum: hasQuorum} },
-			Route: func(peer.Identity, string) (peer.Handler, error) { return nil, nil },
-		}).Serve(c.ctx, listener)
-		if _, err := added.join(c.ctx, listener.Addr().String(), RejoinOptions{}); err == nil || final(err) != hasQuorum {
-			t.Errorf("quorum %v: %v", hasQuorum, err)
-		}
+	voter, added := c.emptyNode(1, 1), c.emptyNode(2, 1)
+	voter.quorum.Store(offlineNode(t, raftctl.Options{NodeID: 1, Level: meta.LevelRecovery}).quorum.Load())
+	if _, err := voter.admit(c.ctx, added.identity(), joinRequest{KeepsSecurity: true}); !errors.Is(err, errSecurityLevel) {
+		t.Errorf("got %v, want %v", err, errSecurityLevel)
 	}
 }
 

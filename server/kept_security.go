@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"ringlog/cluster"
 	"ringlog/meta"
 )
 
@@ -70,24 +69,15 @@ type securityGuard struct {
 	mu        sync.Mutex
 	own       securityRecord
 	announced securityRecord // by peers
-	phase     guardPhase
-	shared    bool // the metadata has, or had, this node's record
-	complete  bool // own was advanced with meta.FeatureDefaultSecurity
+	settled   bool           // Settle has passed its checks
+	shared    bool           // the metadata has, or had, this node's record
+	complete  bool           // own was advanced with meta.FeatureDefaultSecurity
 }
 
 // newcomerPrefix marks the elements of a handshake that bind only a newcomer. Older releases ignore them.
 const newcomerPrefix = "new."
 
 var newcomerProtections = []string{clientACLs, clientLogin, "clients.certificates", "clients.sasl", "clients.tls"}
-
-// guardPhase leaves guardStarting once, in Settle. A finalization ends guardBelowLevel.
-type guardPhase uint8
-
-const (
-	guardStarting guardPhase = iota
-	guardRecording
-	guardBelowLevel
-)
 
 // records returns this node's record and those of the others.
 func (g *securityGuard) records(image *meta.Image) (own securityRecord, others []securityRecord) {
@@ -130,7 +120,7 @@ func (g *securityGuard) Announce(image *meta.Image) string {
 	}
 	all := latestOf(records...)
 	maps.Copy(all, requiredBy(records...))
-	awaitsFinalization := g.policy.byDefault && g.phase == guardRecording && len(own) == 0
+	awaitsFinalization := g.policy.byDefault && g.settled && len(own) == 0
 	for _, name := range newcomerProtections {
 		if g.policy.has[name] && (own[name].on || awaitsFinalization) {
 			all[newcomerPrefix+name] = protectionState{own[name].number, true}
@@ -153,18 +143,6 @@ func (g *securityGuard) CheckPeer(announced string) error {
 	defer g.mu.Unlock()
 	g.announced = latestOf(g.announced, record)
 	return g.check(g.own, []securityRecord{record})
-}
-
-// NeedsFeature implements cluster.SecurityGuard.
-func (g *securityGuard) NeedsFeature() error {
-	const finalize = "run ringlog cluster upgrade finalize, and restart with them"
-	switch {
-	case g.found:
-		return fmt.Errorf("%w, and this node has a record although the metadata is below that level; restore newer metadata, or %s; then %s", cluster.ErrSecurityLevel, resetSecurityRemedy, finalize)
-	case g.policy.records():
-		return fmt.Errorf("%w; start without %s, %s", cluster.ErrSecurityLevel, keepSecuritySettings, finalize)
-	}
-	return nil
 }
 
 // Settle implements cluster.SecurityGuard.
@@ -197,9 +175,7 @@ func (g *securityGuard) trySave() {
 func (g *securityGuard) followLevel(image *meta.Image) {
 	g.mu.Lock()
 	before := g.own
-	begins := g.phase == guardBelowLevel && image.Finalized(meta.FeatureKeptSecurity)
-	extends := g.phase == guardRecording && !g.complete && image.Finalized(meta.FeatureDefaultSecurity)
-	if begins || extends {
+	if g.settled && !g.complete && image.Finalized(meta.FeatureDefaultSecurity) {
 		g.record(image, g.own, nil)
 	}
 	changed := !maps.Equal(before, g.own)
@@ -217,10 +193,6 @@ func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared
 	if err := cmp.Or(g.check(own, others), g.policy.checkUnrecorded(g.node, own, image)); err != nil {
 		return nil, false, err
 	}
-	if !image.Finalized(meta.FeatureKeptSecurity) {
-		g.phase = guardBelowLevel
-		return nil, false, g.NeedsFeature()
-	}
 	g.record(image, own, others)
 	return g.own, g.shares(), nil
 }
@@ -228,7 +200,7 @@ func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared
 // record advances the node's record as far as the features of image allow. It requires g.mu.
 func (g *securityGuard) record(image *meta.Image, own securityRecord, others []securityRecord) {
 	g.own = g.policy.at(image).advance(own, others)
-	g.phase, g.complete = guardRecording, image.Finalized(meta.FeatureDefaultSecurity)
+	g.settled, g.complete = true, image.Finalized(meta.FeatureDefaultSecurity)
 }
 
 // load checks what the node has stored.
@@ -255,16 +227,16 @@ func (g *securityGuard) CheckOwn(record string) error {
 // merge adopts another copy of the node's record. One that stops the node is stored too, so that a restart does not forget it.
 func (g *securityGuard) merge(record securityRecord) error {
 	g.mu.Lock()
-	own, phase := latestOf(g.own, record), g.phase
+	own, settled := latestOf(g.own, record), g.settled
 	changed, err := !maps.Equal(own, g.own), g.check(own, nil)
-	if g.own = own; changed && err == nil && phase == guardRecording {
+	if g.own = own; changed && err == nil && settled {
 		g.own = g.policy.advance(own, nil)
 	}
 	g.mu.Unlock()
-	if err != nil || changed && phase == guardRecording {
+	if err != nil || changed && settled {
 		g.trySave()
 	}
-	if phase == guardStarting { // Settle fails
+	if !settled { // Settle fails
 		return nil
 	}
 	return err

@@ -78,7 +78,7 @@ func (g *metadataGuard) rejoinCluster(ctx context.Context) error {
 				return err
 			}
 			conflict = findConflict(g.config.nodeID, stored, quorum, forked)
-		} else if errors.Is(err, cluster.ErrSecurityRemoved) || errors.Is(err, cluster.ErrSecurityLevel) {
+		} else if errors.Is(err, cluster.ErrSecurityRemoved) {
 			return err
 		} else if !held { // otherwise the last comparison stands while the quorum is down
 			if conflict != nil && quorum != nil {

@@ -35,7 +35,7 @@ func TestDefaultSecurityRecordFollowsTheFeatureLevel(t *testing.T) {
 		level     meta.FeatureLevel
 		clustered bool
 		want      string
-	}{{1, false, ""}, {2, true, ""}, {3, false, "clients.sasl"}, {5, false, "clients.sasl"}, {5, true, ""}, {6, true, finalized}} {
+	}{{4, true, ""}, {4, false, "clients.sasl"}, {5, false, "clients.sasl"}, {5, true, ""}, {6, true, finalized}} {
 		dir := t.TempDir()
 		g := loadGuard(t, dir, policy)
 		shared, err := g.Settle(imageAtLevel(t, c.level, c.clustered))

@@ -98,30 +98,6 @@ func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	return g
 }
 
-func TestSecurityRecordNeedsItsFeatureLevel(t *testing.T) {
-	for name, c := range map[string]struct {
-		policy securityPolicy
-		file   string
-		want   error
-	}{
-		"unused":        {},
-		"setting":       {securityPolicy{keep: true}, "", cluster.ErrSecurityLevel},
-		"approval":      {securityPolicy{approvals: map[string]uint64{"tls": 1}}, "", cluster.ErrSecurityLevel},
-		"level lowered": {securityPolicy{}, "admin.tls", cluster.ErrSecurityLevel},
-	} {
-		dir := t.TempDir()
-		if c.policy.has = map[string]bool{"clients.sasl": true}; c.file != "" {
-			mustSucceed(t, writeSecurityFile(dir, c.file))
-		}
-		g := loadGuard(t, dir, c.policy)
-		_, err := g.Settle(meta.NewImage())
-		mustSucceed(t, g.CheckOwn("clients.sasl"))
-		if got, _ := readSecurityFile(dir); !errors.Is(err, c.want) || got.String() != c.file {
-			t.Errorf("%s: %v, with the record %q", name, err, got)
-		}
-	}
-}
-
 func TestSecurityRecordFromAWitnessIsStored(t *testing.T) {
 	for _, running := range []bool{false, true} {
 		dir := t.TempDir()
@@ -284,7 +260,7 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 		s := newServer(new(resolved))
 		s.disks.guard = loadGuard(t, metadata, securityPolicy{has: map[string]bool{"clients.sasl": c.sasl}})
 		s.disks.usePlan(diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{id: label.id, path: dir, run: 1}}}})
-		s.identity.directoryID, s.disks.guard.found, s.disks.guard.phase = label.owner, c.found, guardRecording
+		s.identity.directoryID, s.disks.guard.found, s.disks.guard.settled = label.owner, c.found, true
 		err := s.disks.lockReturnedDisk(0)
 		lock := s.disks.diskLock(0)
 		if got, _ := readSecurityFile(metadata); (err == nil) != c.served || (lock != nil) != c.served || (len(s.failed) > 0) != c.stops || got.String() != c.want {
