@@ -230,7 +230,7 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 	image := s.controller.Image()
 	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
 	for topic := range image.Topics() {
-		compared := topic.ReplicationFactor() > 1 && image.Finalized(meta.FeatureComparedElections) // the longest log will lead
+		compared := topic.ReplicationFactor() > 1 // the longest log will lead
 		if s.found.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
