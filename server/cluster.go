@@ -259,7 +259,6 @@ func (s *Server) settleInCluster(ctx context.Context) error {
 func (s *Server) skipProducerIDs(ctx context.Context) error {
 	image, skip := s.controller.Image(), meta.SkipProducerIDs{Count: 1<<24 + rand.Uint32N(1<<31)}
 	switch {
-	case !image.Finalized(meta.FeatureRecovery):
 	case s.cluster != nil && (!s.found.empty || image.NextProducerID() == 0):
 		return s.cluster.Insist(ctx, skip)
 	case s.cluster == nil && (!s.found.empty || s.disks.diskLost() || s.found.keptFrom != ""):
