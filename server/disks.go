@@ -116,9 +116,6 @@ func (set *diskSet) openDisks() error {
 	if set.olderMetadata && set.config.peering == nil {
 		return set.olderMetadataError()
 	}
-	if err := set.requireLevelForDisks(); err != nil {
-		return err
-	}
 	if err := set.eachDisk(set.lockDisk); err != nil {
 		return err
 	}
@@ -166,27 +163,6 @@ func (set *diskSet) raiseFormatForDisks() error {
 		set.config.Logger.Info("the node now has several directories; older releases can no longer open them")
 	}
 	return set.identity.write(set.config.DataDir)
-}
-
-// requireLevelForDisks keeps every node of a cluster able to roll back until the upgrade is finalized.
-func (set *diskSet) requireLevelForDisks() (err error) {
-	const feature = meta.FeatureDisks
-	image := set.found.stored
-	switch {
-	case set.identity.level.Has(feature) || set.config.peering == nil || len(set.config.LogDirs) == 1:
-		return nil
-	case set.found.joined != nil:
-		if image, err = meta.DecodeImage(set.found.joined.Image); err != nil {
-			return fmt.Errorf("server: %w", err)
-		}
-	case set.found.empty && !set.found.foundingLevel.Has(feature):
-		return fmt.Errorf("%w: several directories in log.dirs (feature %s) need feature level %d, which not all founding nodes support; "+
-			"upgrade them, or start this node with one directory", meta.ErrNotFinalized, feature, feature.Level())
-	}
-	if image != nil && !image.Allows(feature) {
-		return fmt.Errorf("server: cannot use several directories in log.dirs yet; start this node with one: %w", image.RequireFeature(feature))
-	}
-	return nil
 }
 
 // lockDisk creates a new disk's directories and takes its lock.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -355,19 +354,6 @@ func TestDiskFilesMatchTheFixtures(t *testing.T) {
 	mustSucceed(t, errors.Join(err, labelErr, parseErr, parseLabelErr))
 	if id.text() != identityText || label.text() != labelText {
 		t.Errorf("written again:\n%s\n%s", id.text(), label.text())
-	}
-}
-
-func TestSeveralDisksNeedAFinalizedCluster(t *testing.T) {
-	dir := survivorDirectory(t)
-	config := disksConfig(t, "node.id=1 peer-addr=127.0.0.1:0 log.dirs="+dir+","+t.TempDir())
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if _, err := Start(ctx, config); !errors.Is(err, meta.ErrNotFinalized) {
-		t.Errorf("got %v", err)
-	}
-	if id, err := readIdentity(dir); err != nil || id.level != 0 || id.disks != "" {
-		t.Errorf("the directory was changed: %+v, %v", id, err)
 	}
 }
 
