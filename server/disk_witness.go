@@ -41,7 +41,7 @@ func witnessedIndex(text string) (highest uint64) {
 
 // witnessMove has the quorum record a move, and returns the index of that. It is 0 if no quorum records moves.
 func (set *diskSet) witnessMove() (uint64, error) {
-	if image := set.quorum.Image(); !image.Clustered() || !image.Finalized(meta.FeatureWitnessedMoves) {
+	if !set.quorum.Image().Clustered() {
 		return 0, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), witnessTimeout)
