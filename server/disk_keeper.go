@@ -10,7 +10,6 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
-	"ringlog/meta"
 )
 
 // A disk that fails goes offline alone, and returns without a restart. Its keeper checks it once a second:
@@ -69,11 +68,6 @@ func (set *diskSet) watchDisks(b *broker.Broker, metadataWorks func() bool) {
 
 func (k *diskKeeper) now() time.Duration        { return time.Since(k.began) }
 func (k *diskKeeper) status() engine.DiskStatus { return k.set.engine.Disks()[k.index] }
-
-// allowed reports whether the metadata can record that logs have restarted.
-func (k *diskKeeper) allowed() bool {
-	return k.set.quorum.Image().Finalized(meta.FeatureDiskRecovery)
-}
 
 func (k *diskKeeper) run(ctx context.Context) {
 	k.noteLogs()
@@ -134,7 +128,7 @@ func (k *diskKeeper) checkMount() {
 func (k *diskKeeper) checkWrites(ctx context.Context) {
 	cause := k.set.engine.WriteFailure(ctx, k.index)
 	switch {
-	case cause == nil || !k.allowed() || !canDropCache:
+	case cause == nil || !canDropCache:
 		k.poisonedSince = 0
 	case k.poisonedSince == 0:
 		k.poisonedSince = k.now()
@@ -211,8 +205,6 @@ func (k *diskKeeper) obstacle() error {
 		return fmt.Errorf("it is not in log.dirs; list it and %w", errNeedsRestart)
 	case !canDropCache:
 		return fmt.Errorf("this system cannot discard cached pages; remount the disk and %w", errNeedsRestart)
-	case !k.allowed():
-		return fmt.Errorf("%s, or %w", set.quorum.Image().Explain(meta.FeatureDiskRecovery), errNeedsRestart)
 	}
 	return nil
 }
@@ -289,8 +281,7 @@ func (k *diskKeeper) reopen(ctx context.Context) error {
 
 // reopensByItself reports whether a disk that is offline or has a write failure needs nothing but a working device.
 func (set *diskSet) reopensByItself(d engine.DiskStatus) bool {
-	failed, supported := d.Err != nil || d.WriteFailed, canDropCache && set.quorum.Image().Finalized(meta.FeatureDiskRecovery)
-	return failed && supported && !d.NeedsRestart
+	return (d.Err != nil || d.WriteFailed) && canDropCache && !d.NeedsRestart
 }
 
 const (
