@@ -11,7 +11,6 @@ import (
 	"ringlog/admin/health"
 	"ringlog/engine"
 	"ringlog/internal/adminwire"
-	"ringlog/meta"
 )
 
 // healthFacts returns what only this broker knows of itself, without settings. It waits for no disk and no peer.
@@ -74,7 +73,6 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
 		facts.TierDelayMillis, facts.TierKeptMillis = remote.Delays()
 		facts.TierUnreadable, facts.TierSuperseded = remote.Unreadable(), remote.Superseded()
-		facts.TierUnclaimed = !image.Allows(meta.FeatureStoreClaims) && image.UsesRemoteStore()
 	}
 	return facts
 }
