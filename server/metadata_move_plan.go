@@ -343,7 +343,7 @@ func (p *metadataPlan) findObstacle(c *Config, disks diskPlan) *SettingWarning {
 		return stays("the node has not completed its first startup", "restart it once it has")
 	} else if !id.level.Has(feature) {
 		return stays(fmt.Sprintf("moving the metadata (feature %s) needs feature level %d", feature, feature.Level()),
-			"upgrade every node, run ringlog cluster upgrade finalize, and restart this one before you remove that disk")
+			"startup raises the level; restart the node once it has been ready, before you remove that disk")
 	}
 	target := &p.sites[0]
 	at := slices.IndexFunc(disks.disks, func(d plannedDisk) bool { return d.path == target.path })

@@ -373,8 +373,8 @@ func TestMetadataStaysWhereItCannotMove(t *testing.T) {
 	id, err := readIdentity("a")
 	id.level = meta.FeatureDisks.Level()
 	mustSucceed(t, errors.Join(err, id.write("a")))
-	if got := n.warning("log.dirs=a,b metadata.log.dir=m"); !strings.Contains(got, "upgrade finalize") {
-		t.Errorf("before finalization: %q", got)
+	if got := n.warning("log.dirs=a,b metadata.log.dir=m"); !strings.Contains(got, "startup raises the level") {
+		t.Errorf("below the floor: %q", got)
 	}
 	n.expectFailure("log.dirs=b metadata.log.dir=m", "whose metadata was in")
 	n.expectIn("a", "log.dirs=a,b metadata.log.dir=m")
