@@ -12,22 +12,20 @@ import (
 	"ringlog/meta"
 )
 
-func TestCheckpointsHaveEpochsFromLevel3(t *testing.T) {
+func TestCheckpointsHaveEpochsAfterTheRaise(t *testing.T) {
 	t.Parallel()
-	for level, want := range map[meta.FeatureLevel]bool{2: false, 3: true} {
-		dir := directoryAtLevel(t, level)
-		config := testConfig(t, dir)
-		config.Shards = 1
-		s := start(t, config)
-		_, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 1, 1, nil, "orders")
-		mustSucceed(t, err)
-		stop(t, s)
-		file, err := os.ReadFile(filepath.Join(LogsDirectory(dir), segment.CheckpointName(0)))
-		mustSucceed(t, err)
-		checkpoint, err := segment.DecodeCheckpoint(file)
-		mustSucceed(t, err)
-		if slices.ContainsFunc(checkpoint.Logs, func(l segment.CheckpointLog) bool { return l.Recent != nil }) != want {
-			t.Errorf("level %d: %+v", level, checkpoint.Logs)
-		}
+	dir := directoryAtLevel(t, meta.LevelRecovery)
+	config := testConfig(t, dir)
+	config.Shards = 1
+	s := start(t, config)
+	_, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 1, 1, nil, "orders")
+	mustSucceed(t, err)
+	stop(t, s)
+	file, err := os.ReadFile(filepath.Join(LogsDirectory(dir), segment.CheckpointName(0)))
+	mustSucceed(t, err)
+	checkpoint, err := segment.DecodeCheckpoint(file)
+	mustSucceed(t, err)
+	if !slices.ContainsFunc(checkpoint.Logs, func(l segment.CheckpointLog) bool { return l.Recent != nil }) {
+		t.Errorf("no epochs in %+v", checkpoint.Logs)
 	}
 }

@@ -47,7 +47,7 @@ func TestNewDirectoryHasFormat6(t *testing.T) {
 	}
 }
 
-func TestOnlyAUsableDiskRaisesAStandaloneLevel(t *testing.T) {
+func TestOnlyASuccessfulStartupRaisesAStandaloneLevel(t *testing.T) {
 	dir, second := directoryAtLevel(t, meta.LevelInitial), t.TempDir()
 	config := disksConfig(t, "log.dirs="+dir+","+second)
 	mustSucceed(t, os.Mkdir(filepath.Join(second, nodedir.LockName), 0o700)) // it cannot be locked
@@ -60,33 +60,32 @@ func TestOnlyAUsableDiskRaisesAStandaloneLevel(t *testing.T) {
 	mustSucceed(t, os.Remove(filepath.Join(second, nodedir.LockName)))
 	s := start(t, config)
 	fillTopic(t, s, "orders", 2, 1)
-	waitUntil(t, "the logs are recorded", func() bool { return s.broker.Image().Finalized(meta.FeatureDisks) })
 	stop(t, s)
-	expectFormat(t, "adding a disk", dir, 2)
+	expectFormat(t, "adding a disk", dir, meta.LevelFloor)
 }
 
-func TestClusterStaysAtLevel2UntilFinalized(t *testing.T) {
+func TestClusterStaysAtTheFloorUntilFinalized(t *testing.T) {
 	t.Parallel()
 	ports, dirs := porttest.Take(t, 2), []string{directoryAtLevel(t, 2), t.TempDir()}
 	node := func(i int, disks string) Config {
 		return disksConfig(t, fmt.Sprintf("node.id=%d log.dirs=%s%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d", i+1, dirs[i], disks, ports[i], ports[0]))
 	}
 	stop(t, start(t, testConfig(t, dirs[0])))
-	expectFormat(t, "a standalone run", dirs[0], 2)
+	expectFormat(t, "a standalone run", dirs[0], meta.LevelFloor)
 	founder := start(t, node(0, ""))
 
 	stop(t, start(t, node(1, "")))
-	expectFormat(t, "joining", dirs[1], 2)
+	expectFormat(t, "joining", dirs[1], meta.LevelFloor)
 	withDisk := node(1, ","+t.TempDir())
 	stop(t, start(t, withDisk))
-	expectFormat(t, "adding a disk", dirs[1], 2)
+	expectFormat(t, "adding a disk", dirs[1], meta.LevelFloor)
 	mustSucceed(t, markForRejoin(dirs[1]))
 	stop(t, start(t, withDisk))
-	expectFormat(t, "rejoining", dirs[1], 2)
+	expectFormat(t, "rejoining", dirs[1], meta.LevelFloor)
 
 	stop(t, founder)
-	expectFormat(t, "becoming a cluster", dirs[0], 2)
+	expectFormat(t, "becoming a cluster", dirs[0], meta.LevelFloor)
 	_, err := RecoverCluster(t.Context(), dirs[0], copyOptions)
 	mustSucceed(t, err)
-	expectFormat(t, "recovery", dirs[0], 2)
+	expectFormat(t, "recovery", dirs[0], meta.LevelFloor)
 }
