@@ -22,8 +22,8 @@ type joinRequest struct {
 	Role              Role
 	// Preview asks for the metadata without joining.
 	Preview bool `json:",omitempty"`
-	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
-	Protections *string `json:",omitempty"`
+	// Protections repeats those of the handshake, which the node has checked.
+	Protections string
 	// KeepsSecurity is set by a node of release 0.8.0 that needs meta.FeatureKeptSecurity. This release raises the level instead.
 	KeepsSecurity bool `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
@@ -168,7 +168,7 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 		return nil, err
 	}
 	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
-		Protections: &member.Protections}
+		Protections: member.Protections}
 	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
@@ -226,7 +226,7 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
 		return raftctl.Snapshot{}, err
 	}
-	if request.Protections != nil && *request.Protections != n.announcedProtections() {
+	if request.Protections != n.announcedProtections() {
 		return raftctl.Snapshot{}, errProtectionsChanged
 	}
 	if request.KeepsSecurity && !n.image().Finalized(meta.FeatureKeptSecurity) {
