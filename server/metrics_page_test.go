@@ -112,13 +112,10 @@ func exported(t *testing.T, s *Server) (families []metricFamily) {
 	return families
 }
 
-// metricTables shows metrics by what they are about, which is their second word.
+// metricTables shows metrics by what they are about, which is their second word. It only names those of every Go process.
 func metricTables(families []metricFamily) string {
 	about := func(f *metricFamily) string {
 		words := strings.SplitN(f.name, "_", 3)
-		if words[0] != "ringlog" {
-			return words[0]
-		}
 		return words[0] + "_" + words[1]
 	}
 	count := map[string]int{}
@@ -126,29 +123,37 @@ func metricTables(families []metricFamily) string {
 		count[about(&families[i])]++
 	}
 	tables := map[string]*strings.Builder{}
+	var standard []string
 	for i := range families {
 		f := &families[i]
+		if !strings.HasPrefix(f.name, "ringlog_") {
+			standard = append(standard, "`"+f.name+"`")
+			continue
+		}
 		title := about(f)
 		if count[title] == 1 {
 			title = "ringlog" // one of a kind
 		}
 		if tables[title] == nil {
 			tables[title] = new(strings.Builder)
-			fmt.Fprintf(tables[title], "\n### %s\n\n| Metric | Type | Labels | Meaning | Kafka's name |\n|---|---|---|---|---|\n", title)
+			fmt.Fprintf(tables[title], "\n### %s\n\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n", title)
 		}
-		fmt.Fprintf(tables[title], "| `%s` | %s | %s | %s | %s |\n", f.name, f.kind, strings.Join(f.labels, ", "), strings.ReplaceAll(f.help, "|", `\|`), f.kafka)
+		meaning := strings.ReplaceAll(f.help, "|", `\|`)
+		if f.kafka != "" {
+			meaning += " Kafka: " + f.kafka + "."
+		}
+		fmt.Fprintf(tables[title], "| `%s` | %s | %s | %s |\n", f.name, f.kind, strings.Join(f.labels, ", "), meaning)
 	}
 	var page strings.Builder
 	names := make([]string, 0, len(tables))
 	for name := range tables {
 		names = append(names, name)
 	}
-	slices.SortFunc(names, func(a, b string) int { // ours before those of every Go process
-		return strings.Compare(strings.Replace(a, "ringlog", "", 1), strings.Replace(b, "ringlog", "", 1))
-	})
+	slices.Sort(names)
 	for _, name := range names {
 		page.WriteString(tables[name].String())
 	}
+	fmt.Fprintf(&page, "\n### Go and the process\n\nThese are the standard metrics of the Prometheus Go client; `/metrics` has their types and help texts.\n\n%s.\n", strings.Join(standard, ", "))
 	return page.String()
 }
 
