@@ -1,6 +1,6 @@
 // Package faulttest shows what the engine does when one operation of its disk fails: for each
 // kind of file, each operation and each fault a small life of an engine on the crash disk, what was
-// seen in it, and the page docs/internals/fault-matrix.md that says so. Its test makes the page and
+// seen in it, and the page README.md that says so. Its test makes the page and
 // compares; nobody else calls it. Everything of one trial belongs to the goroutine that runs it.
 //
 // A trial begins with a disk that a killed engine has left: logs with sealed segments, side files,

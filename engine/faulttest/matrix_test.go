@@ -15,11 +15,11 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what was seen into the page instead of comparing")
 
-const page = "../../docs/internals/fault-matrix.md"
+const page = "README.md"
 
 // Every operation on every kind of file fails in every way that it can, one at a time: nothing that was
 // acknowledged is lost, nothing is served that was not written, nobody waits for ever, and what is seen of
-// it is what docs/internals/fault-matrix.md says.
+// it is what README.md says.
 func TestMatrix(t *testing.T) {
 	p := newPools()
 	begin, err := newBase(p)

@@ -1,7 +1,7 @@
 package opstest
 
 // One problem can have several causes, and a remedy that suits one may lose records with another. These tests set up each
-// cause, and then do only what status says. docs/internals/remedies.md lists the causes.
+// cause, and then do only what status says. README.md lists the causes.
 
 import (
 	"context"
