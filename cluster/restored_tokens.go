@@ -138,7 +138,7 @@ func (n *Node) confirmRevocation(ctx context.Context, command meta.Command) erro
 }
 
 // VerifyTokens reports whether a restored node may keep its tokens: either a majority of the voters shows that no
-// revocation was undone, or no voter knows of one. See docs/internals/restores.md.
+// revocation was undone, or no voter knows of one. See docs/internals/recovery.md#restored-nodes.
 func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
 	defer n.endWait()
 	began, wait := n.now(), tokenWitnessWaitMin

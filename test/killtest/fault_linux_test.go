@@ -23,7 +23,7 @@ import (
 	"ringlog/test/kit/testenv"
 )
 
-// TestFailingDisk runs the real binary on a file system that fails on command (docs/faults.md): what was
+// TestFailingDisk runs the real binary on a file system that fails on command (docs/internals/recovery.md#disk-faults): what was
 // acknowledged is there after the restart that each failure asks for, and who asks is told what is wrong.
 func TestFailingDisk(t *testing.T) {
 	t.Parallel()
