@@ -123,6 +123,7 @@ func (c *clusterRig) startAll(configs map[int32]map[string]string) {
 func formCluster(t *testing.T) *clusterRig {
 	c := &clusterRig{T: t, image: meta.NewImage()}
 	c.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
+	c.commit(meta.RaiseLevel{Level: meta.LevelFloor})
 	c.registerBrokers()
 	return c
 }

@@ -314,31 +314,6 @@ func TestAcceptGapRepairsWhatAReplicaHas(t *testing.T) {
 	})
 }
 
-func TestAcceptGapNeedsItsFeatureLevel(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
-		c.check(c.nodes[1].send(plainRecord()).result())
-		c.lose(0, 1, 2, 3)
-		_, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true})
-		if err == nil || !strings.Contains(err.Error(), "range-repair") {
-			c.Errorf("error %v", err)
-		}
-	})
-}
-
-func TestPatchFromReplicasNeedsItsFeatureLevel(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
-		for range 2 {
-			c.check(c.nodes[1].send(plainRecord()).result())
-		}
-		c.lose(0, 1)
-		c.lose(1, 2, 3)
-		pass(5 * time.Second)
-		if d := c.nodes[1].Damage(); len(d) != 1 || d[0].State != adminwire.DamageLost || d[0].TrimTo != 1 {
-			c.Errorf("%+v", d)
-		}
-	})
-}
-
 func TestFormerLeaderFillsNoGap(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		c.lose(2, 1, 2, 3)

@@ -247,24 +247,6 @@ func withRecordAboutToExpire(t *testing.T, level meta.FeatureLevel, test func(c 
 	})
 }
 
-func TestUnrecordedDeletionFailsWhileAFollowerKeepsTheRecords(t *testing.T) {
-	withRecordAboutToExpire(t, meta.LevelRecovery, func(c *clusterRig) {
-		leader := c.nodes[1]
-		leader.older.Store(true)
-		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
-		defer cancel()
-		if _, err := leader.DeleteRecords(ctx, leader.topic("orders"), 0, 1); err == nil {
-			c.Error("the deletion succeeds although a failover would undo it")
-		}
-		c.expectFollower(2, 0, 0)
-		c.check(leader.send(plainRecord()).result())
-		leader.older.Store(false)
-		_, err := leader.DeleteRecords(c.Context(), leader.topic("orders"), 0, 1)
-		c.check(err)
-		c.expectFollower(2, 1, 0)
-	})
-}
-
 func TestRemovedReplicaKeepsWhatIsAboutToExpire(t *testing.T) {
 	withRecordAboutToExpire(t, meta.LevelMax, func(c *clusterRig) {
 		c.deleteAlone(1)

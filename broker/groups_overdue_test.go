@@ -130,7 +130,7 @@ func TestOldestOverdueGroupsGiveWayAtTheMemoryLimit(t *testing.T) {
 }
 
 func TestLogRangeIncludesTieredStorage(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		orders := group.TopicPartition{Topic: c.nodes[1].topic("orders").ID}
 		c.check(c.alter("local.retention.bytes=0"))
 		pass(10 * time.Second)

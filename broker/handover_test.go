@@ -156,29 +156,6 @@ func TestDelayedDuplicateOfAHandoverIsRejected(t *testing.T) {
 	}
 }
 
-// The rig cannot set records aside, so they stay in the log.
-func TestDelayedDuplicateWithoutAFenceDeletesNothing(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
-		c.check(c.reassign(2, 1, 3))
-		c.elections.shut()
-		c.expectError(c.electPreferred(), meta.ErrIneligibleReplica)
-		delayed := *c.lastElection.Load()
-		c.elections.open()
-		pass(time.Second)
-		c.check(c.reassign(1, 2, 3))
-		c.check(c.electPreferred())
-		pass(2 * time.Second)
-		c.acknowledgeWithout(2, 3)
-		c.commit(delayed)
-		c.heal()
-		pass(time.Second)
-		c.expectLeader(2)
-		if _, end, _ := c.nodes[1].LogEnd(c.nodes[1].topic("orders").ID, 0); end != 1 {
-			c.Fatalf("the log of the deposed leader ends at %d", end)
-		}
-	})
-}
-
 func TestHandoverIsDecidedAgainAfterAChangeOfThePartition(t *testing.T) {
 	for name, handOver := range map[string]func(*clusterRig){
 		"preferred election": func(c *clusterRig) {

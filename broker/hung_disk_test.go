@@ -40,6 +40,7 @@ func withHungDisk(t *testing.T, test func(r *hungRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &hungRig{clusterRig: &clusterRig{T: t, image: meta.NewImage()}}
 		r.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
+		r.commit(meta.RaiseLevel{Level: meta.LevelFloor})
 		r.commit(meta.JoinCluster{ID: 1, PeerAddress: "peer:1", Voters: 1})
 		r.commit(meta.StartBroker{ID: 1, Host: "host", Port: 1, MinISR: 1})
 		tail, cold, began := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20), time.Now().Add(-time.Second)

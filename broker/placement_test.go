@@ -21,7 +21,7 @@ func separateRoles(t *testing.T, controllers, brokers int32) *meta.Image {
 	for id := range controllers + brokers {
 		commands = append(commands, meta.JoinCluster{ID: id, PeerAddress: "peer:1"})
 		if id == 0 {
-			commands = append(commands, meta.RaiseLevel{Level: meta.LevelRecovery})
+			commands = append(commands, meta.RaiseLevel{Level: meta.LevelFloor})
 		}
 		if id < controllers {
 			commands = append(commands, meta.SetRole{ID: id, Role: meta.RoleController}, meta.StartController{ID: id})

@@ -82,7 +82,7 @@ func TestBrokersReplicateWhateverTheirShards(t *testing.T) {
 	}{
 		{meta.LevelMax, [3]int{8, 8, 8}, [3]int{8, 8, 8}},
 		{meta.LevelMax, [3]int{3, 8, 1}, [3]int{3, 8, 1}},
-		{2, [3]int{2, 3, 1}, [3]int{1, 1, 1}},
+		{meta.LevelFloor, [3]int{2, 3, 1}, [3]int{2, 3, 1}},
 	} {
 		t.Run(fmt.Sprint(test.level, test.shards), func(t *testing.T) {
 			withShardedCluster(t, test.level, test.shards, func(c *clusterRig) {

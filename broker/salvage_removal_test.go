@@ -26,7 +26,7 @@ func (c *clusterRig) expectHeld(tombstones, held int) {
 
 // The rig's logs have no real files, so nothing can be set aside at any level.
 func TestRemovedReplicaWithTheOnlyCopyIsHeld(t *testing.T) {
-	for level, reason := range map[meta.FeatureLevel]string{meta.LevelRecovery: "upgrade finalize", meta.LevelMax: "cannot set aside"} {
+	for level, reason := range map[meta.FeatureLevel]string{meta.LevelFloor: "cannot set aside", meta.LevelMax: "cannot set aside"} {
 		withCluster(t, func(c *clusterRig) {
 			c.commit(meta.RaiseLevel{Level: level})
 			id := c.nodes[1].topic("orders").ID

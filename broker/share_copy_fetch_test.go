@@ -54,7 +54,7 @@ func TestFetchReturnsLettersOnlyWithRecordedSources(t *testing.T) {
 }
 
 func TestTieredLettersWaitForTheirSources(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		q := queueRig{clusterRig: c.clusterRig}
 		c.check(c.alter("segment.ms=1", "local.retention.bytes=0"))
 		q.storeLetter("orders", "jobs", 0)

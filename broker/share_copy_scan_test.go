@@ -44,10 +44,8 @@ func TestSourcesOfEarlierCopiesAreFoundInTheLog(t *testing.T) {
 	withQueue(t, copiesToLetters, func(q queueRig) {
 		q.createDeadLetterTopic("dlq.orders")
 		q.rejectOneJob()
-		q.nodes[3].StartCopyScan()
-		q.expectSources("dlq.orders", "")
 		q.copySources.shut()
-		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.nodes[3].StartCopyScan()
 		q.expectSources("dlq.orders", "")
 		q.copySources.open()
 		q.expectSources("dlq.orders", "orders")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/group/share"
 	"ringlog/meta"
@@ -41,8 +42,9 @@ func (q queueRig) fork() {
 // copyEmptyLog leaves broker 1 leading with a new replica that starts at offset 4 and knows no epoch.
 func (q queueRig) copyEmptyLog() {
 	n := q.nodes[1]
-	_, err := n.DeleteRecords(q.Context(), n.topic("orders"), 0, broker.DeleteToHighWatermark)
-	q.check(err)
+	// As by retention. A user's deletion would also reach broker 3.
+	log, _ := n.topic("orders").Partitions[0].Log(1)
+	q.check(n.store.AdvanceStart(q.Context(), engine.LogID(log.ID), 4))
 	for _, leader := range []int32{2, 1} {
 		q.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: q.orders.Topic, Replicas: []int32{leader, 3}}}})
 		pass(time.Minute)
@@ -68,13 +70,12 @@ func TestQueueSkipsNothingInALogThatDiverged(t *testing.T) {
 		want   string
 	}{
 		"with the list of epochs": {meta.LevelMax, func(q queueRig) { consume(q, 0) }, "2-5#1"},
-		"with the last epoch":     {meta.LevelRecovery, func(q queueRig) { consume(q, 0) }, "0-5#1"},
-		"reset above the fork":    {meta.LevelRecovery, func(q queueRig) { q.check(q.reset(4)) }, "0-5#1"},
-		"reset without an epoch":  {meta.LevelRecovery, func(q queueRig) { q.resetWithoutEpoch(4) }, "0-5#1"},
+		"reset above the fork":    {meta.LevelFloor, func(q queueRig) { q.check(q.reset(4)) }, "0-5#1"},
+		"reset without an epoch":  {meta.LevelFloor, func(q queueRig) { q.resetWithoutEpoch(4) }, "0-5#1"},
 		"reset below the fork":    {meta.LevelMax, func(q queueRig) { consume(q, 0); q.check(q.reset(1)) }, "1-5#1"},
 		"read on after a reset":   {meta.LevelMax, func(q queueRig) { q.check(q.reset(2)); consume(q, 2) }, "2-5#1"},
-		"reset in an empty log":   {meta.LevelRecovery, func(q queueRig) { q.copyEmptyLog(); q.check(q.reset(4)) }, "0-5#1"},
-		"start in an empty log":   {meta.LevelRecovery, func(q queueRig) { q.copyEmptyLog(); q.worker(1).expect(time.Second, "") }, "0-5#1"},
+		"reset in an empty log":   {meta.LevelFloor, func(q queueRig) { q.copyEmptyLog(); q.check(q.reset(4)) }, "0-5#1"},
+		"start in an empty log":   {meta.LevelFloor, func(q queueRig) { q.copyEmptyLog(); q.worker(1).expect(time.Second, "") }, "0-5#1"},
 		"start at latest": {meta.LevelMax, func(q queueRig) {
 			q.check(q.set("share.auto.offset.reset=latest"))
 			q.worker(1).expect(time.Second, "")
@@ -93,7 +94,7 @@ func TestQueueSkipsNothingInALogThatDiverged(t *testing.T) {
 }
 
 func TestChosenPositionOutlastsFailovers(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
+	for _, level := range []meta.FeatureLevel{meta.LevelFloor, meta.LevelMax} {
 		withQueue(t, []string{"share.auto.offset.reset=latest"}, func(q queueRig) {
 			q.commit(meta.RaiseLevel{Level: level})
 			q.produce("a", "b")
@@ -123,7 +124,7 @@ func TestResetNeedsTheLeader(t *testing.T) {
 func TestQueueComparesEpochsInTieredStorage(t *testing.T) {
 	for name, diverged := range map[string]bool{"intact": false, "diverged": true} {
 		t.Run(name, func(t *testing.T) {
-			withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+			withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 				q := newQueue(c.clusterRig)
 				lost := c.nodes[1].topic("orders").Partitions[0].LeaderEpoch + 1
 				c.check(c.alter("segment.ms=1", "local.retention.bytes=0"))

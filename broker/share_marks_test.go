@@ -13,17 +13,8 @@ import (
 	"ringlog/record"
 )
 
-func TestRedriveMarksOutlastFailovers(t *testing.T) { failOverWithMarks(t, true, 1, "1-1#1") }
-
-func TestRedriveMarksAreNotStoredUntilFinalized(t *testing.T) {
-	failOverWithMarks(t, false, 2, "0-1#1")
-}
-
-func failOverWithMarks(t *testing.T, finalized bool, revived int, delivered string) {
+func TestRedriveMarksOutlastFailovers(t *testing.T) {
 	withQueue(t, nil, func(q queueRig) {
-		if finalized {
-			q.commit(meta.RaiseLevel{Level: meta.FeatureRedriveMarks.Level()})
-		}
 		redrive := func(want int) {
 			q.Helper()
 			done, err := q.nodes[3].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 1}, Once: true})
@@ -38,12 +29,12 @@ func failOverWithMarks(t *testing.T, finalized bool, revived int, delivered stri
 		redrive(2)
 		w.expect(0, "0-1#1")
 		w.ack(0, 0, share.Accept)
-		redrive(0) // the leader remembers at any level
+		redrive(0)
 		w.ack(1, 1, share.Reject)
 		q.elect(meta.OffsetsTopic, 3) // which replays the stored records
 		q.elect("orders", 2)
-		redrive(revived)
-		q.worker(2).expect(0, delivered)
+		redrive(1)
+		q.worker(2).expect(0, "1-1#1")
 	})
 }
 
@@ -106,7 +97,7 @@ func TestLetterDoesNotRedriveAnotherRecordAtItsOffset(t *testing.T) {
 	})
 }
 
-func TestDryRunLeavesMirroredQueuesAloneDuringAnUpgrade(t *testing.T) {
+func TestDryRunCoversMirroredQueues(t *testing.T) {
 	withQueue(t, nil, func(q queueRig) {
 		n := q.nodes[2]
 		q.commit(meta.PutMirror{Mirror: meta.Mirror{Name: "m", SourceClusterID: "other"}})
@@ -123,10 +114,8 @@ func TestDryRunLeavesMirroredQueuesAloneDuringAnUpgrade(t *testing.T) {
 			}
 		}
 		dryRun := share.Redrive{Check: []int64{0}}
-		expectHandled(topic.ID, dryRun, 0)
+		expectHandled(topic.ID, dryRun, 1)
 		expectHandled(q.orders.Topic, dryRun, 1)
 		expectHandled(topic.ID, share.Redrive{Offsets: []int64{0}}, 1)
-		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
-		expectHandled(topic.ID, dryRun, 1)
 	})
 }

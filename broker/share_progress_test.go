@@ -35,7 +35,7 @@ func TestCrashOfAWorkerThatFetchesAheadExhaustsOneRecord(t *testing.T) {
 }
 
 func TestNewRecordsPassARedeliveryThatCannotBeRead(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		q := newQueue(c.clusterRig)
 		w := q.worker(1)
 		w.expect(time.Second, "0-3#1")
@@ -88,7 +88,7 @@ func TestSubscribedTopicAsDeadLetterTopicLosesNothing(t *testing.T) {
 }
 
 func TestSlowDownloadDoesNotHoldUpOtherPartitions(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.check(c.alter("local.retention.bytes=0"))
 		pass(10 * time.Second)
 		q := newQueue(c.clusterRig)

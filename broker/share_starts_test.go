@@ -56,13 +56,13 @@ func TestWhichQueuesIgnoreLatestLongAfterALoss(t *testing.T) {
 	}
 }
 
-func TestIdleQueueIsRecordedAfterTheUpgrade(t *testing.T) {
+func TestIdleQueueWithoutARecordIsRecorded(t *testing.T) {
 	withLatestQueue(t, func(q queueRig) {
 		q.worker(1).expect(time.Second, "")
-		pass(2 * time.Minute)
+		q.commit(meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(queueID), Forget: []meta.TopicID{q.orders.Topic}})
+		settle()
 		q.expectStarted(false)
-		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
-		pass(6 * time.Second)
+		pass(2 * time.Minute)
 		q.expectStarted(true)
 	})
 }

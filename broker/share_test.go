@@ -28,7 +28,6 @@ type queueRig struct {
 }
 
 func newQueue(c *clusterRig, settings ...string) queueRig {
-	c.commit(meta.RaiseLevel{Level: meta.LevelRecovery})
 	_, err := c.nodes[2].FindGroupCoordinator(c.Context(), queueID)
 	c.check(err)
 	settle()
@@ -159,16 +158,6 @@ func (w worker) try(acks ...share.Ack) error {
 func (w worker) ack(first, last int64, kind share.AckType) {
 	w.q.Helper()
 	w.q.check(w.try(share.Ack{First: first, Last: last, Type: kind}))
-}
-
-func TestShareGroupsNeedTheFeatureLevel(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
-		q := queueRig{clusterRig: c}
-		_, err := q.heartbeat("m", group.JoinEpoch, "orders")
-		c.expectError(err, meta.ErrNotFinalized)
-		c.expectError(c.nodes[1].AlterShareOffsets(c.Context(), &group.AlterShareOffsets{GroupID: queueID}), meta.ErrNotFinalized)
-		c.expectError(q.set("ringlog.share.retry.backoff.ms=1"), meta.ErrNotFinalized)
-	})
 }
 
 func TestInvalidShareSettingsAreRejected(t *testing.T) {
@@ -455,7 +444,7 @@ func TestShareGroupReadsCommittedTransactionsOnly(t *testing.T) {
 }
 
 func TestShareGroupReadsTieredRecordsAndCountsLosses(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.check(c.alter("local.retention.bytes=0"))
 		pass(10 * time.Second)
 		c.expectLocalStarts([3]int64{3, 3, 3})
@@ -489,9 +478,6 @@ func TestShareGroupSkipsCompactedRecords(t *testing.T) {
 	_, err := b.FindGroupCoordinator(t.Context(), queueID)
 	c.check(err)
 	c.check(b.AlterShareOffsets(t.Context(), &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: orders.ID}}}))
-	if b.Image().Level() != meta.LevelRecovery {
-		t.Fatal("a release without share groups could still open the data")
-	}
 	w := q.worker(1)
 	q.produce("a", "b", "c")
 	w.expect(time.Minute, "0-2#1")

@@ -39,7 +39,7 @@ func (c *clusterRig) loseLog(n *rigNode, name string) {
 func withLeaderBehindTheTier(t *testing.T, test func(c tieredRig, leader *rigNode)) {
 	var segments valve
 	broker.WrapRemoteStores(t, func(store objstore.Store) objstore.Store { return slowStore{store, &segments} })
-	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		segments.shut()
 		n := c.nodes[3]
 		topic := n.topic("orders")

@@ -98,44 +98,34 @@ func (c tieredRig) trim(offset int64) {
 }
 
 func TestLeaderKeepsSegmentsWhileAFollowerHasAnotherStore(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelInitial, meta.LevelRecovery} {
-		withTieredCluster(t, level, func(c tieredRig) {
-			c.mount(3, "private")
-			c.check(c.alter("local.retention.bytes=0"))
-			pass(15 * time.Second)
-			c.expectLocalStarts([3]int64{})
-			if status := c.nodes[2].TierStatus(c.Context(), "orders")[0]; !strings.HasPrefix(fmt.Sprint(status.StoreMismatch), "[broker 3: store mismatch") {
-				c.Fatalf("%+v", status)
-			}
-			c.trim(1)
-			c.expectLocalStarts([3]int64{1, 1, 1})
-			c.mount(3, "shared")
-			pass(15 * time.Second)
-			c.expectLocalStarts([3]int64{3, 3, 3})
-		})
-	}
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
+		c.mount(3, "private")
+		c.check(c.alter("local.retention.bytes=0"))
+		pass(15 * time.Second)
+		c.expectLocalStarts([3]int64{})
+		if status := c.nodes[2].TierStatus(c.Context(), "orders")[0]; !strings.HasPrefix(fmt.Sprint(status.StoreMismatch), "[broker 3: store mismatch") {
+			c.Fatalf("%+v", status)
+		}
+		c.trim(1)
+		c.expectLocalStarts([3]int64{1, 1, 1})
+		c.mount(3, "shared")
+		pass(15 * time.Second)
+		c.expectLocalStarts([3]int64{3, 3, 3})
+	})
 }
 
-func TestOnlyAnOlderReleaseNeedNotConfirmItsStore(t *testing.T) {
-	for _, test := range []struct {
-		level meta.FeatureLevel
-		older bool
-		want  [3]int64
-	}{{meta.LevelInitial, true, [3]int64{3, 3, 0}}, {level: meta.LevelInitial}, {level: meta.LevelRecovery}} {
-		withTieredCluster(t, test.level, func(c tieredRig) {
-			c.mount(3, "private")
-			if c.nodes[3].older.Store(test.older); !test.older {
-				c.nodes[3].calls.shut()
-			}
-			c.check(c.alter("local.retention.bytes=0"))
-			pass(30 * time.Second)
-			c.expectLocalStarts(test.want)
-		})
-	}
+func TestLeaderKeepsSegmentsWhileAFollowerDoesNotRespond(t *testing.T) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
+		c.mount(3, "private")
+		c.nodes[3].calls.shut()
+		c.check(c.alter("local.retention.bytes=0"))
+		pass(30 * time.Second)
+		c.expectLocalStarts([3]int64{})
+	})
 }
 
 func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
-	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.check(c.alter("local.retention.bytes=0"))
 		pass(10 * time.Second)
 		c.expectLocalStarts([3]int64{3, 3, 3})
@@ -169,7 +159,7 @@ func (c tieredRig) openGap(start int64) {
 }
 
 func TestConsumerBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.openGap(2)
 		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrUnreadable) {
 			c.Fatalf("before the check: %+v", got)
@@ -192,7 +182,7 @@ func TestConsumerBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 
 func TestQueueBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 	for _, loaded := range []bool{false, true} {
-		withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+		withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 			q := newQueue(c.clusterRig)
 			c.check(q.reset(1))
 			w := q.worker(1)
@@ -212,7 +202,7 @@ func TestQueueBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 }
 
 func TestRemoteReadsByTimestampSkipTrimmedRecordsOfABatch(t *testing.T) {
-	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.check(c.nodes[1].send(batch(t, 1, 2)).result())
 		c.check(c.alter("segment.ms=1", "local.retention.bytes=0"))
 		pass(time.Second)
@@ -226,7 +216,7 @@ func TestRemoteReadsByTimestampSkipTrimmedRecordsOfABatch(t *testing.T) {
 }
 
 func TestRetentionKeepsLocalSegmentsDuringAnOutage(t *testing.T) {
-	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.mount(1, "private")
 		c.check(c.alter("retention.ms=1"))
 		pass(6 * time.Minute)
@@ -240,13 +230,11 @@ func TestRetentionKeepsLocalSegmentsDuringAnOutage(t *testing.T) {
 }
 
 func TestTakeoverIsRequestedOnlyOnPurpose(t *testing.T) {
-	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		take := func(value string, validateOnly bool) error {
 			return c.send(meta.ConfigAlteration{Scope: meta.ConfigOfBroker, Broker: meta.EveryBroker,
 				Changes: []meta.ConfigChange{{Name: tier.TakeoverConfig, Value: value}}}, validateOnly)
 		}
-		c.expectError(take(tier.TakeIfComplete, true), meta.ErrNotFinalized)
-		c.commit(meta.RaiseLevel{Level: meta.LevelRecovery})
 		c.expectError(take("yes", true), meta.ErrInvalidConfig)
 		time.AfterFunc(time.Second, func() { // ends a takeover that should not have begun
 			if s := c.nodes[1].Image().RemoteStore(); s.Takeover != meta.NoTakeover {
@@ -281,7 +269,7 @@ func TestBrokerWithTieredTopicsNeedsAStoreToStart(t *testing.T) {
 
 func TestDeferredRemotePartitionsAreCounted(t *testing.T) {
 	testenv.ExpectLimitCount(t, limits.TierFetchPartitions, 1)
-	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		c.check(c.alter("local.retention.bytes=0"))
 		pass(10 * time.Second)
 		for _, parts := range []int{1, 8, 9} { // the first fetch fills the cache

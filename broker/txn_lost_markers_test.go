@@ -154,7 +154,7 @@ func salvageOn(id int32) map[int32]map[string]string {
 	return map[int32]map[string]string{id: {"ringlog.salvage.max.bytes": "1000000"}}
 }
 
-func TestPriorsAreSentOnlyOnceFinalized(t *testing.T) {
+func TestPriorsAreSentWithVerificationsAndMarkers(t *testing.T) {
 	withConfiguredCluster(t, salvageOn(3), func(c *clusterRig) {
 		p, coordinator := c.startProducer(), c.nodes[2]
 		var verified atomic.Pointer[string]
@@ -175,16 +175,12 @@ func TestPriorsAreSentOnlyOnceFinalized(t *testing.T) {
 			c.check(c.nodes[1].send(transactionalRecord(p, sequence), inTransaction).result())
 			c.check(endTransaction(c.T, coordinator.Broker, p, true))
 		}
-		expect(`{"Serial":2,"Rejected":""}`, `}`)
+		expect(`{"Serial":2,"Rejected":"","Priors":[{"Serial":1}]}`, `,"Epoch":0,"Priors":[{"Serial":1}]}`)
 
 		c.check(c.nodes[1].send(transactionalRecord(p, 2), inTransaction).result())
 		c.elect("orders", 3)
 		verified.Store(nil)
-		if c.check(c.nodes[3].send(transactionalRecord(p, 3), inTransaction).result()); verified.Load() != nil {
-			c.Fatal("an inherited transaction was verified without priors")
-		}
-		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
-		c.check(c.nodes[3].send(transactionalRecord(p, 4), inTransaction).result())
+		c.check(c.nodes[3].send(transactionalRecord(p, 3), inTransaction).result())
 		c.check(endTransaction(c.T, coordinator.Broker, p, false))
 		expect(`{"Serial":3,"Rejected":"","Priors":[{"Serial":2}]}`, `,"Epoch":0,"Priors":[{"Serial":2}]}`)
 		c.expectState(coordinator, txn.CompleteAbort)
@@ -197,17 +193,6 @@ func (c *clusterRig) expectNothingSetAside(n *rigNode) {
 	if report := n.Salvage(); len(report.Entries)+len(report.Evictions) > 0 {
 		c.Fatalf("salvage: %+v", report)
 	}
-}
-
-func TestHangingTransactionIsNotSetAsideBeforeFinalizing(t *testing.T) {
-	withConfiguredCluster(t, salvageOn(1), func(c *clusterRig) {
-		p, leader := c.startProducer(), c.nodes[1]
-		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
-		c.endWithoutMarkers(c.nodes[2], p, true)
-		c.awaitHanging(leader)
-		c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
-		c.expectNothingSetAside(leader)
-	})
 }
 
 // secondMarker is a coordinator's request to abort transaction 2, after transaction 1 in the same partition.

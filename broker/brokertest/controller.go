@@ -17,11 +17,13 @@ type Controller struct {
 	failing error
 }
 
-// NewController returns the controller of a cluster without brokers.
+// NewController returns the controller of a cluster without brokers, at meta.LevelFloor.
 func NewController() *Controller {
 	c := &Controller{image: meta.NewImage()}
-	if _, err := c.Propose(context.Background(), meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"}); err != nil {
-		panic(err)
+	for _, command := range []meta.Command{meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"}, meta.RaiseLevel{Level: meta.LevelFloor}} {
+		if _, err := c.Propose(context.Background(), command); err != nil {
+			panic(err)
+		}
 	}
 	return c
 }

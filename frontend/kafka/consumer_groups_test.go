@@ -150,7 +150,7 @@ func TestApiVersionsNamesConsumerGroups(t *testing.T) {
 		r.ClientSoftwareName, r.ClientSoftwareVersion = "tester", "1.0"
 		got := ask[*kmsg.ApiVersionsResponse](s.client, r)
 		supported, finalized := version >= 4, version >= 3
-		if len(got.SupportedFeatures) == 4 != supported || len(got.FinalizedFeatures) == 4 != finalized || got.FinalizedFeaturesEpoch >= 0 != finalized {
+		if len(got.SupportedFeatures) == 5 != supported || len(got.FinalizedFeatures) == 5 != finalized || got.FinalizedFeaturesEpoch >= 0 != finalized {
 			t.Errorf("version %d: %+v %+v at %d", version, got.SupportedFeatures, got.FinalizedFeatures, got.FinalizedFeaturesEpoch)
 		}
 		if finalized && (got.FinalizedFeatures[0].Name != "group.version" || got.FinalizedFeatures[0].MaxVersionLevel != 1) {

@@ -5,26 +5,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ringlog/internal/adminwire"
-	"ringlog/meta"
 )
 
-func TestStreamsGroupsNeedTheirFeatureAndProtocol(t *testing.T) {
+func TestStreamsGroupsNeedTheirProtocol(t *testing.T) {
 	for _, disabled := range []bool{false, true} {
 		s := newScene(t, Options{StreamsProtocolDisabled: disabled})
-		expect := func(rejected bool) {
-			t.Helper()
-			beat := ask[*kmsg.StreamsGroupHeartbeatResponse](s.client, &kmsg.StreamsGroupHeartbeatRequest{Group: "g"})
-			described := ask[*kmsg.StreamsGroupDescribeResponse](s.client, &kmsg.StreamsGroupDescribeRequest{Groups: []string{"g"}})
-			for _, code := range []int16{beat.ErrorCode, described.Groups[0].ErrorCode} {
-				if (code == kerr.UnsupportedVersion.Code) != rejected {
-					t.Errorf("disabled=%t: %v", disabled, kerr.ErrorForCode(code))
-				}
+		beat := ask[*kmsg.StreamsGroupHeartbeatResponse](s.client, &kmsg.StreamsGroupHeartbeatRequest{Group: "g"})
+		described := ask[*kmsg.StreamsGroupDescribeResponse](s.client, &kmsg.StreamsGroupDescribeRequest{Groups: []string{"g"}})
+		for _, code := range []int16{beat.ErrorCode, described.Groups[0].ErrorCode} {
+			if (code == kerr.UnsupportedVersion.Code) != disabled {
+				t.Errorf("disabled=%t: %v", disabled, kerr.ErrorForCode(code))
 			}
 		}
-		expect(true)
-		s.updateFeatures(2, false, upgradeTo(adminwire.Level, meta.FeatureStreamsGroups.Level()))
-		expect(disabled)
 	}
 }
