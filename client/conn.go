@@ -36,7 +36,6 @@ type conn struct {
 	ctx        context.Context
 	cancel     context.CancelCauseFunc
 	socket     net.Conn
-	version    int16 // of the protocol; set by the handshake
 	writable   signal
 	changed    signal // the broker has announced new metadata
 	heard      atomic.Bool
@@ -176,7 +175,7 @@ func (c *conn) Read(p []byte) (int, error) {
 
 func (c *conn) handshake() error {
 	var codec wire.Codec
-	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version2, ClientID: c.pool.config.ClientID}
+	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version, ClientID: c.pool.config.ClientID}
 	if _, err := c.socket.Write(codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, hello)); err != nil {
 		return err
 	}
@@ -184,13 +183,13 @@ func (c *conn) handshake() error {
 	if err := f.read(c); err != nil {
 		return fmt.Errorf("%w (is this the broker's native-addr?)", err)
 	}
+	if f.Code == wire.CodeUnsupported {
+		return fmt.Errorf("%w; this client needs version %d, so upgrade a broker that is older than Ringlog 0.3.0", f.err(), wire.Version)
+	}
 	if err := f.err(); err != nil {
 		return err
 	}
-	var welcome wire.Welcome
-	err := codec.Decode(f.body, &welcome)
-	c.version = welcome.Version
-	return err
+	return codec.Decode(f.body, new(wire.Welcome))
 }
 
 func (c *conn) dispatch(f *frame) error {
@@ -212,9 +211,7 @@ func (c *conn) dispatch(f *frame) error {
 	c.pendingBytes -= request.bytes
 	c.mu.Unlock()
 	if !ok && f.Kind == wire.KindProduce && f.Code != 0 && c.pool.onRejected != nil {
-		if c.version >= wire.Version2 { // otherwise the records have failed with ErrUnsupported
-			c.pool.onRejected(f.err())
-		}
+		c.pool.onRejected(f.err())
 		return nil
 	}
 	if !ok {

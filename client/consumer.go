@@ -82,7 +82,6 @@ type Consumer struct {
 	interrupted  bool       // the last reconcile ran into the deadline of Poll
 	lostPolled   bool       // a partition was revoked whose cursor was polled
 	patternIsNew bool       // the group had no offsets in the topics of TopicPattern
-	rackIgnored  bool       // Poll has reported that a broker does not support Rack
 	inCallback   bool       // OnRevoked or OnLost is running
 	closed       bool       // Close was called
 }

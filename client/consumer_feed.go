@@ -130,11 +130,8 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 			conn.fail(err)
 		}
 	}
-	hasEpochs := slices.ContainsFunc(request.Sources, func(s wire.Source) bool { return s.LeaderEpoch != wire.NoEpoch })
-	if hasEpochs {
-		f.id, err = conn.enqueue(wire.KindSubscribeV2, request, respond)
-	}
-	if !hasEpochs || errors.Is(err, ErrTooLarge) { // version 1 takes fewer bytes per partition
+	f.id, err = conn.enqueue(wire.KindSubscribeV2, request, respond)
+	if errors.Is(err, ErrTooLarge) { // Subscribe takes fewer bytes per partition
 		f.id, err = conn.enqueue(wire.KindSubscribe, &request.Subscribe, respond)
 	}
 	if err != nil {

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -97,17 +96,14 @@ func (s *Consumer) updateRoute(c *cursor, now time.Time) string {
 }
 
 func (s *Consumer) finishCheck(c *cursor) {
-	end, err := wire.EpochEnd{LeaderEpoch: wire.NoEpoch, Offset: -1}, c.route.check.err
-	if err == nil {
-		if end = c.route.check.response.Ends[c.route.index]; end.Code != 0 {
-			err = end.Code
-		}
+	check := c.route.check
+	if check.err != nil {
+		s.suspend(c, check.err)
+		return
 	}
-	switch {
-	case errors.Is(err, ErrUnsupported) && s.config.Rack != "" && !s.rackIgnored:
-		s.errs, s.rackIgnored = append(s.errs, fmt.Errorf("reading from leaders: %w", needsNewerBroker("Rack"))), true
-	case err != nil && !errors.Is(err, ErrUnsupported):
-		s.suspend(c, err)
+	end := check.response.Ends[c.route.index]
+	if end.Code != 0 {
+		s.suspend(c, end.Code)
 		return
 	}
 	c.route.state, c.route.check, c.route.LeaderEpoch = routeLeader, nil, end.LeaderEpoch

@@ -38,7 +38,7 @@ func (c *coordinator) call(ctx context.Context, kind wire.Kind, request, respons
 // withEpochs maps Commit and Committed to the kinds that also carry leader epochs.
 var withEpochs = map[wire.Kind]wire.Kind{wire.KindCommit: wire.KindCommitV2, wire.KindCommitted: wire.KindCommittedV2}
 
-// exchangeOffsets commits or fetches offsets, together with their leader epochs if the broker supports that.
+// exchangeOffsets commits or fetches offsets, together with their leader epochs if those fit into the request.
 func (c *coordinator) exchangeOffsets(ctx context.Context, kind wire.Kind, identity wire.Member, cursors []*cursor, apply func(*cursor, int64)) error {
 	request := &wire.GroupOffsetsV2{GroupOffsets: wire.GroupOffsets{Member: identity, Positions: positionsOf(cursors)}, Epochs: make([]int32, len(cursors))}
 	for i, cur := range cursors {
@@ -46,7 +46,7 @@ func (c *coordinator) exchangeOffsets(ctx context.Context, kind wire.Kind, ident
 	}
 	var response wire.PositionsV2
 	err := c.call(ctx, withEpochs[kind], request, &response)
-	if errors.Is(err, ErrUnsupported) || errors.Is(err, ErrTooLarge) {
+	if errors.Is(err, ErrTooLarge) {
 		err = c.call(ctx, kind, &request.GroupOffsets, &response.Offsets)
 	}
 	if err != nil {

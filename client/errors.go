@@ -92,11 +92,6 @@ func (e *DivergenceError) Error() string {
 // Unwrap returns ErrDiverged and ErrOffsetOutOfRange.
 func (e *DivergenceError) Unwrap() []error { return []error{ErrDiverged, ErrOffsetOutOfRange} }
 
-// needsNewerBroker is the error for a setting that a broker of protocol version 1 cannot honor.
-func needsNewerBroker(setting string) error {
-	return fmt.Errorf("%w: %s needs a broker with native protocol version 2; upgrade the brokers", ErrUnsupported, setting)
-}
-
 func retriable(err error) bool {
 	code, _ := errors.AsType[wire.Code](err)
 	return code.Retriable()

@@ -149,12 +149,8 @@ func (m *member) heartbeat(ctx context.Context, identity wire.Member) (*wire.Ass
 	if config.InstanceID == "" && config.TopicPattern == "" {
 		return &response, m.coordinator.call(ctx, wire.KindHeartbeat, request, &response)
 	}
-	err := m.coordinator.call(ctx, wire.KindHeartbeatV2, &wire.HeartbeatV2{Heartbeat: *request, InstanceID: config.InstanceID, Pattern: config.TopicPattern}, &response)
-	if errors.Is(err, ErrUnsupported) {
-		m.coordinator.broker.Store(nil) // the group may move to an upgraded broker
-		err = needsNewerBroker("a group member with InstanceID or TopicPattern")
-	}
-	return &response, err
+	extended := &wire.HeartbeatV2{Heartbeat: *request, InstanceID: config.InstanceID, Pattern: config.TopicPattern}
+	return &response, m.coordinator.call(ctx, wire.KindHeartbeatV2, extended, &response)
 }
 
 // apply takes the outcome of a heartbeat and returns the time until the next one.

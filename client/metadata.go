@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -129,7 +128,7 @@ func (m *metadataCache) run(ctx context.Context) {
 		attempt, cancel := context.WithTimeout(ctx, metadataTimeout)
 		err := m.refreshFrom(attempt, address)
 		cancel()
-		if err == nil || errors.Is(err, ErrUnsupported) {
+		if err == nil {
 			stall = stallTimer{}
 		} else if ctx.Err() == nil {
 			m.invalidate()

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,14 +37,13 @@ func (m *metadataCache) loadTopic(ctx context.Context, name string) error {
 	})
 }
 
-// refreshFrom updates the brokers and all tracked topics, and finds those that match a pattern. With a pattern and
-// a broker that cannot list topics, it does the rest and returns ErrUnsupported.
+// refreshFrom updates the brokers and all tracked topics, and finds those that match a pattern.
 func (m *metadataCache) refreshFrom(ctx context.Context, address string) error {
 	return m.inTurn(ctx, address, m.refresh)
 }
 
 // refresh REQUIRES the turn.
-func (m *metadataCache) refresh(ctx context.Context, address string) (unsupported error) {
+func (m *metadataCache) refresh(ctx context.Context, address string) error {
 	if time.Since(m.reloaded) >= metadataMaxAge { // changes of ACLs and of broker defaults are not listed
 		m.since = 0
 	}
@@ -54,11 +52,8 @@ func (m *metadataCache) refresh(ctx context.Context, address string) (unsupporte
 	m.mu.Unlock()
 	list := wire.TopicList{Complete: 1}
 	if hasPatterns || many && m.since > 0 {
-		err := m.conns.call(ctx, address, wire.KindListTopics, &wire.ListTopics{Since: m.since}, &list)
-		if err != nil && !errors.Is(err, ErrUnsupported) {
+		if err := m.conns.call(ctx, address, wire.KindListTopics, &wire.ListTopics{Since: m.since}, &list); err != nil {
 			return err
-		} else if err != nil && hasPatterns {
-			unsupported = needsNewerBroker("TopicPattern")
 		}
 	}
 	index, err := m.load(ctx, address, m.selectTopics(&list))
@@ -72,7 +67,7 @@ func (m *metadataCache) refresh(ctx context.Context, address string) (unsupporte
 	case m.since > 0: // load resets it for another cluster
 		m.since = max(m.since, list.Index)
 	}
-	return unsupported
+	return nil
 }
 
 // selectTopics tracks the listed topics that match a pattern, and returns the tracked ones that have to be loaded.

@@ -83,18 +83,10 @@ func (c *conn) complete(requests []unansweredRequest, written int) {
 		case request.end > written:
 			request.batch.respond(nil, context.Cause(c.ctx))
 		default:
-			request.batch.respond(nil, c.checkAcksNone())
+			request.batch.respond(nil, nil)
 		}
 	}
 	clear(requests)
-}
-
-// checkAcksNone returns the result of a batch that was written.
-func (c *conn) checkAcksNone() error {
-	if c.version < wire.Version2 {
-		return needsNewerBroker("AcksNone")
-	}
-	return nil
 }
 
 var errLeaderChanged = fmt.Errorf("%w: the leader has changed", ErrUnavailable)
@@ -104,7 +96,7 @@ var errLeaderChanged = fmt.Errorf("%w: the leader has changed", ErrUnavailable)
 func (p *partition) leaveConn() {
 	writing, unsent := p.conn.detach(p)
 	for _, b := range writing {
-		b.endAttempt(nil, p.conn.checkAcksNone())
+		b.endAttempt(nil, nil)
 	}
 	for _, b := range unsent {
 		b.endAttempt(nil, errLeaderChanged)

@@ -47,7 +47,7 @@ func (f *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, er
 			var response wire.Message = &wire.Empty{}
 			switch request.Kind {
 			case wire.KindHello:
-				response = &wire.Welcome{Version: wire.Version2}
+				response = &wire.Welcome{Version: wire.Version}
 			case wire.KindInitProducer:
 				response = &wire.Producer{}
 			case wire.KindMetadata:

@@ -104,8 +104,8 @@ func (c *produceCall) addPart(p *broker.Produce) {
 	c.bytes += len(c.request.Batch)
 	part.Partition, part.Records = c.request.Partition.Number, c.request.Batch
 	switch {
-	case p.Acks < broker.AcksAll || p.Acks > broker.AcksLeader || p.Acks == broker.AcksNone && s.version < wire.Version2:
-		part.Err = fmt.Errorf("%w: acks must be -1 or 1, or from version 2 on 0", wire.CodeInvalidRequest)
+	case p.Acks < broker.AcksAll || p.Acks > broker.AcksLeader:
+		part.Err = fmt.Errorf("%w: acks must be -1, 0 or 1", wire.CodeInvalidRequest)
 	default:
 		part.Topic, part.Err = s.writableTopic(&c.request)
 	}

@@ -34,7 +34,6 @@ type session struct {
 	// Written by Receive only.
 	codec    wire.Codec
 	greeted  bool
-	version  int16
 	clientID string
 
 	client clientmetrics.Conn
@@ -141,10 +140,13 @@ func (s *session) hello(h wire.Header, body []byte) error {
 	if err != nil || hello.Magic != wire.Magic {
 		return errors.New("invalid handshake")
 	}
-	if s.version = min(hello.VersionMax, wire.Version2); s.version < max(hello.VersionMin, wire.Version) {
-		err = fmt.Errorf("%w: the broker supports versions %d to %d", wire.CodeUnsupported, wire.Version, wire.Version2)
+	switch {
+	case hello.VersionMax < wire.Version:
+		err = fmt.Errorf("%w: the broker needs native protocol version %d; upgrade the client to Ringlog 0.3.0 or later", wire.CodeUnsupported, wire.Version)
+	case hello.VersionMin > wire.Version:
+		err = fmt.Errorf("%w: the broker supports only native protocol version %d; upgrade the broker", wire.CodeUnsupported, wire.Version)
 	}
-	s.respond(h, &wire.Welcome{Version: s.version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax), Mechanisms: s.security.Mechanisms()}, err)
+	s.respond(h, &wire.Welcome{Version: wire.Version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax), Mechanisms: s.security.Mechanisms()}, err)
 	s.greeted, s.clientID = err == nil, hello.ClientID
 	return err
 }

@@ -1,7 +1,9 @@
 package native
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"slices"
 	"testing"
 
@@ -11,18 +13,32 @@ import (
 	"ringlog/meta"
 )
 
+func TestHandshakeNeedsVersion2(t *testing.T) {
+	address, _, _ := startBroker(t)
+	for version, want := range map[int16]string{1: "upgrade the client to Ringlog 0.3.0", 3: "upgrade the broker"} {
+		greeting := encode(wire.KindHello, 0, &wire.Hello{Magic: wire.Magic, VersionMin: version, VersionMax: version})
+		response, err := io.ReadAll(dial(t, address, greeting))
+		if err != nil || !bytes.Contains(response, []byte(want)) {
+			t.Fatalf("version %d: got %q, error %v", version, response, err)
+		}
+		if h, _ := wire.ParseHeader(response); h.Code != wire.CodeUnsupported {
+			t.Errorf("version %d: got %+v", version, h)
+		}
+	}
+}
+
 func TestAcksNoneIsAnsweredOnlyOnFailure(t *testing.T) {
 	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
 	p, c := wire.Partition{Topic: brokertest.CreateTopic(t, b, "t", 1, nil).ID}, newFakeConn(t, b, buffer.NewPool("test", 4<<20))
 	for _, test := range []struct {
-		version, acks int16
-		partition     int32
-		want          wire.Code
+		acks      int16
+		partition int32
+		want      wire.Code
 	}{
-		{wire.Version2, 0, 0, 0}, {wire.Version2, 0, 9, wire.CodeUnknownTopicID}, {wire.Version2, 2, 0, wire.CodeInvalidRequest}, {wire.Version, 0, 0, wire.CodeInvalidRequest},
+		{0, 0, 0}, {0, 9, wire.CodeUnknownTopicID}, {2, 0, wire.CodeInvalidRequest},
 	} {
 		request := produceOf(wire.Partition{Topic: p.Topic, Number: test.partition}, nil)
-		c.session.(*session).version, request.Acks = test.version, test.acks
+		request.Acks = test.acks
 		c.send(encode(wire.KindProduce, 1, request))
 		if h := c.next(); h.Code != test.want || (h.Length == 0) != (test.want == 0) {
 			t.Errorf("%+v: got %+v", test, h)

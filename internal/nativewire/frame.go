@@ -11,9 +11,7 @@ import (
 // Protocol constants and limits.
 const (
 	Magic   = 0x524c4f47 // "RLOG"
-	Version = 1          // the oldest, which every broker and client supports
-	// Version2 adds Produce with acks 0 and the kinds from KindListTopics to KindCommittedV2.
-	Version2 = 2
+	Version = 2          // release 0.2.0 has only version 1
 
 	HeaderBytes     = 12
 	HelloBytesMax   = 4 << 10   // any frame before the handshake has completed

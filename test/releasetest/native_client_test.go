@@ -3,8 +3,6 @@ package releasetest
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -67,68 +65,11 @@ func TestProduceManyAgainstOlderBrokers(t *testing.T) {
 	}
 }
 
-// The rolling upgrade runs this tree's client against brokers of version 2.
-func TestNativeClientAgainstProtocolVersion1(t *testing.T) {
+func TestNativeClientRejectsProtocolVersion1(t *testing.T) {
 	t.Parallel()
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstClustered), Flags: []string{"--set", "offsets.topic.num.partitions=1"}})
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	c, err := client.Dial(ctx, client.Config{Brokers: []string{address}, RetryTimeout: 2 * time.Minute})
-	must(t, err)
-	defer c.Close()
-	wantUnsupported := func(setting string, err error) {
-		t.Helper()
-		if !errors.Is(err, client.ErrUnsupported) || !strings.Contains(err.Error(), setting) {
-			t.Errorf("%s: got error %v", setting, err)
-		}
-	}
-	produce := func(acks client.Acks, value string) error {
-		p, err := c.NewProducer(ctx, client.ProducerConfig{Acks: acks, AutoCreateTopics: true})
-		must(t, err)
-		_, err = p.Produce(ctx, client.Record{Topic: "orders", Value: []byte(value)})
-		must(t, p.Close(ctx))
-		return err
-	}
-	consume := func(config client.ConsumerConfig) *client.Consumer {
-		config.Topics, config.MaxPollRecords = []string{"orders"}, 1
-		consumer, err := c.NewConsumer(ctx, config)
-		must(t, err)
-		return consumer
-	}
-	var read []string
-	readOne := func(consumer *client.Consumer) {
-		records, err := consumer.Poll(ctx)
-		must(t, err)
-		read = append(read, string(records[0].Value))
-	}
-
-	for i := range 100 { // so many that the client would ask for changes only
-		if _, err := c.DescribeTopic(ctx, fmt.Sprint("missing-", i)); !errors.Is(err, client.ErrUnknownTopic) {
-			t.Fatal(err)
-		}
-	}
-	must(t, produce(client.AcksAll, "all"))
-	wantUnsupported("AcksNone", produce(client.AcksNone, "none"))
-	must(t, produce(client.AcksLeader, "leader"))
-	for range 2 {
-		member := consume(client.ConsumerConfig{Group: "g"})
-		readOne(member)
-		must(t, member.Commit(ctx))
-		must(t, member.Close(ctx))
-	}
-
-	_, err = c.NewConsumer(ctx, client.ConsumerConfig{TopicPattern: "o.*"})
-	wantUnsupported("TopicPattern", err)
-	static := consume(client.ConsumerConfig{Group: "g", InstanceID: "a"})
-	_, err = static.Poll(ctx)
-	wantUnsupported("InstanceID", err)
-	must(t, static.Close(ctx))
-	near := consume(client.ConsumerConfig{Rack: "a"})
-	_, err = near.Poll(ctx)
-	wantUnsupported("Rack", err)
-	readOne(near)
-	must(t, near.Close(ctx))
-	if want := []string{"all", "leader", "all"}; !slices.Equal(read, want) {
-		t.Errorf("read %q, want %q", read, want)
+	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstClustered)})
+	_, err := client.Dial(t.Context(), client.Config{Brokers: []string{address}})
+	if !errors.Is(err, client.ErrUnsupported) || !strings.Contains(err.Error(), "upgrade a broker that is older than Ringlog 0.3.0") {
+		t.Errorf("got error %v", err)
 	}
 }

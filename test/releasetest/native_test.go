@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // session plays a transcript of the native protocol. It shares no code with the broker or the client, so a change
@@ -175,12 +176,17 @@ func TestReleasedNativeSessionIsServed(t *testing.T) {
 	}
 }
 
-func TestReleasedNativeClientIsServed(t *testing.T) { forEachUpgrade(t, testReleasedNativeClient) }
+func TestReleasedNativeClientIsServed(t *testing.T) {
+	t.Parallel()
+	for _, release := range releases[slices.Index(releases, firstWithQueues):] {
+		t.Run(release, func(t *testing.T) { testReleasedNativeClient(t, releasedBinary(t, release)) })
+	}
+}
 
-func testReleasedNativeClient(t *testing.T, u upgrade) {
-	in := startNative(t, u.current)
+func testReleasedNativeClient(t *testing.T, binary string) {
+	in := startNative(t, ringlogtest.Binary(t))
 	in.client("", "topic create orders")
-	released := operator{t: t, binary: u.old}
+	released := operator{t: t, binary: binary}
 	native := " orders --timeout 3m --protocol native -X user=admin -X pass=secret -X sasl.mechanism=PLAIN --native-addr " + in.native
 	released.run("a\nb\n", "produce -c zstd"+native)
 	for _, want := range []string{"a\n", "b\n"} {

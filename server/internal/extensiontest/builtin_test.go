@@ -53,7 +53,7 @@ func BenchmarkBuiltInProduce(b *testing.B) {
 		{"kafka", s.Addr().String(), nil, kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000,
 			Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}}, 1),
 			func(header []byte) int { return int(binary.BigEndian.Uint32(header)) }, 4},
-		{"native", s.NativeAddr(), codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, &wire.Hello{Magic: wire.Magic, VersionMin: 1, VersionMax: 1}),
+		{"native", s.NativeAddr(), codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version}),
 			codec.AppendFrame(nil, wire.Header{Kind: wire.KindProduce}, &wire.Produce{Partition: wire.Partition{Topic: topic.ID}, Acks: -1, Batch: batch}),
 			func(header []byte) int { h, _ := wire.ParseHeader(header); return h.Length - wire.HeaderBytes }, wire.HeaderBytes},
 	} {
