@@ -202,13 +202,10 @@ func (a *appending) store(ctx context.Context) {
 		_ = a.drain(ctx) // the writes have the errors
 		return
 	}
-	err := a.checkLeaders(ctx)
-	if err == nil {
-		err = a.g.retry(ctx, func() (err error) {
-			a.producer, err = a.g.producers.take(ctx, a.g.Broker)
-			return err
-		})
-	}
+	err := a.g.retry(ctx, func() (err error) {
+		a.producer, err = a.g.producers.take(ctx, a.g.Broker)
+		return err
+	})
 	if err != nil {
 		for _, w := range a.writes {
 			w.Stored, w.Err = nil, err
@@ -226,24 +223,6 @@ func (a *appending) store(ctx context.Context) {
 		a.producer.sequences[l.id()] = l.sequence
 	}
 	a.g.producers.put(a.producer)
-}
-
-// checkLeaders fails if a leader's release takes no forwarded requests. Otherwise each attempt of a client during an
-// upgrade would store the other leaders' records again.
-func (a *appending) checkLeaders(ctx context.Context) error {
-	if len(a.lanes) == 1 || a.g.Broker.Image().Allows(meta.FeatureForwarding) {
-		return nil
-	}
-	asked := map[int32]bool{}
-	for _, l := range a.lanes {
-		if leader := l.topic.Partitions[l.partition].Leader; !asked[leader] {
-			asked[leader] = true
-			if _, err := a.g.calls.probe.call(ctx, leader, message[struct{}]{}); err != nil && !retriable(err) {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // drain runs rounds until each lane is empty or has failed. It returns an error if a retry may complete a write.

@@ -20,7 +20,6 @@ type groupOffsets struct {
 	Topic     topicID
 	Positions []extension.Position
 	// Metadata and CommitMillis are by partition. A response has them only if the request has WithMetadata.
-	// Release 6d14751 ignores all three.
 	Metadata     map[int32]string `json:",omitempty"`
 	CommitMillis map[int32]int64  `json:",omitempty"`
 	WithMetadata bool             `json:",omitempty"`

@@ -38,7 +38,6 @@ func (m *message[T]) DecodeBody(data []byte) error {
 
 // peerCalls has the operations that run on the leader of a partition or the coordinator of a group.
 type peerCalls struct {
-	probe             operation[struct{}, struct{}] // shows that a node takes forwarded requests
 	append            operation[appendRequest, []appendResult]
 	fetch             operation[fetchRequest, fetchResult]
 	list, trim        operation[offsetRequest, offsetResult]
@@ -54,7 +53,8 @@ type peerCalls struct {
 }
 
 func (c *peerCalls) init(g *Gateway) {
-	c.probe = handle(g, rpc.GatewayProbe, func(_ context.Context, request message[struct{}]) (message[struct{}], error) { return request, nil })
+	// Release 0.8.0 sends this before an append until it has seen the level rise from 1.
+	handle(g, rpc.GatewayProbe, func(_ context.Context, request message[struct{}]) (message[struct{}], error) { return request, nil })
 	c.append = handle(g, rpc.GatewayAppend, g.serveAppend)
 	c.fetch = handle(g, rpc.GatewayFetch, g.serveFetch)
 	c.list = handle(g, rpc.GatewayList, g.serveList)

@@ -49,7 +49,7 @@ type fetchResult struct {
 	Start, HighWatermark int64
 	Aborted              []abortedTransaction
 	Withheld             bool
-	// WithheldBytes is at least the size of the first batch. Release 6d14751 does not set it.
+	// WithheldBytes is at least the size of the first batch.
 	WithheldBytes int `json:",omitempty"`
 	// SourcesIndex is the leader's CopySourcesIndex.
 	SourcesIndex uint64 `json:",omitempty"`
