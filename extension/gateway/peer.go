@@ -69,7 +69,6 @@ func (c *peerCalls) init(g *Gateway) {
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
 	c.relay = rpc.Handle(g.Broker.Peers(), rpc.GatewayRelay, g.serveRelay)
 	c.reset = rpc.Handle(g.Broker.Peers(), rpc.ConsoleCommit, g.serveReset)
-	rpc.Handle(g.Broker.Peers(), rpc.ConsoleProduce, g.serveConsoleBatch)
 }
 
 // operation is a peer method whose response carries its error with an extension.Code.

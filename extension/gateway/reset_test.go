@@ -9,7 +9,7 @@ import (
 	"ringlog/broker/brokertest"
 )
 
-func TestConsoleOfRelease6d14751CanResetOffsets(t *testing.T) {
+func TestConsoleOfAPeerCanResetOffsets(t *testing.T) {
 	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
 	brokertest.CreateTopic(t, b, "t", 2, nil)
 	g := New(Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
