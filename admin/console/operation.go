@@ -83,9 +83,6 @@ func operates(p *page, prepare preparation) *page {
 			return nil, r.requireCluster(meta.OpAlter)
 		}
 		t, err := prepare(c, r)
-		if err == nil {
-			err = c.operator(r).CheckRelay(r.ctx)
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -51,7 +51,7 @@ func (c *Console) previewRebalance(r *request) (preview *rebalancePreview, _ err
 		return nil, err
 	}
 	goal, throttle, err := rebalanceGoal(r)
-	if err = cmp.Or(err, c.operator(r).CheckRelay(r.ctx)); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	err = c.withClient(r.ctx, c.operator(r), func(ctx context.Context, client *kgo.Client) error {

@@ -15,8 +15,6 @@ import (
 	"ringlog/frontend/security"
 )
 
-const relayProbeTimeout = 2 * time.Second
-
 var errRelayPanicked = errors.New("internal error; see the broker's log")
 
 // RelayOptions name the frontend that serves the requests of a Relay.
@@ -26,33 +24,12 @@ type RelayOptions struct {
 	NewSession func(frontend.Conn) frontend.Session
 }
 
-// relayRequest has one frame in place of batches. Without a frame it only tests that a node has the method.
+// relayRequest has one frame in place of batches. Below level 3, release 0.8.0 probes with an empty one.
 type relayRequest = message[security.Delegation]
 
 // Relay passes one request frame to the frontend of a broker, which authorizes, charges and audits it as if the caller
 // had connected there. It returns the response frame.
 type Relay = func(ctx context.Context, node int32, frame []byte) ([]byte, error)
-
-// CheckRelay fails if a running broker is too old for Relay. A plan would take that broker for dead.
-func (o *Operator) CheckRelay(ctx context.Context) error {
-	image := o.g.Broker.Image()
-	if image.Level() >= rpc.GatewayRelay.Since {
-		return nil
-	}
-	var nodes []int32
-	for _, b := range image.Brokers() {
-		nodes = append(nodes, b.ID)
-	}
-	ctx, cancel := context.WithTimeout(ctx, relayProbeTimeout)
-	defer cancel()
-	_, failures := o.g.calls.relay.CallEach(ctx, nodes, relayRequest{})
-	for _, node := range nodes {
-		if errors.Is(failures[node], rpc.ErrUnsupported) {
-			return fmt.Errorf("broker %d runs an older release: finish the upgrade, or use the command line", node)
-		}
-	}
-	return nil
-}
 
 // Run gives a Relay to work that can outlast its request. The context ends with the timeout, at the first request after
 // the caller's login has ended, or at shutdown, which waits for the work.
