@@ -109,9 +109,6 @@ func (c *Console) queues(r *request) (*rowList[queueRow], error) {
 	return list, err
 }
 
-// QueuesUnavailable says why the cluster cannot have queues yet, or returns nil.
-func (r *request) QueuesUnavailable() error { return r.image.RequireFeature(meta.FeatureQueues) }
-
 type queueDetail struct {
 	Summary    queueRow                 `json:"summary"`
 	Partitions []queuePartitionRow      `json:"partitions"`
