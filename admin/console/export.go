@@ -208,8 +208,6 @@ func (e *exporter) read(ctx context.Context, part scanPart) (*scanResult, error)
 	case result.Error != "":
 		return nil, errors.New(result.Error)
 	case r.flag("partial"):
-	case result.undecoded:
-		return nil, conflict("its leader runs an older release and searches only the stored bytes; add partial=true to accept that")
 	case result.Unexamined > 0:
 		return nil, conflict("a record could not be examined (%s); add partial=true to leave such records out", result.Reason)
 	}

@@ -44,7 +44,7 @@ type recordList struct {
 	// TypeErrors counts the records on which the expression failed. They are no match.
 	TypeErrors      int64  `json:"type_errors"`
 	TypeErrorReason string `json:"type_error_reason,omitempty"`
-	// Undecoded are the partitions in which an older leader has searched only the stored bytes.
+	// Undecoded is never set. It remains because the API has published it.
 	Undecoded []int32 `json:"undecoded_partitions,omitempty"`
 	// Progress is the share of the selected partitions that lies behind the cursor.
 	Progress float64     `json:"progress"`

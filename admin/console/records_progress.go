@@ -5,26 +5,25 @@ import "fmt"
 // searchTotals sum up the pages of a search. The link to the next page carries them, so the broker keeps no state.
 type searchTotals struct {
 	Matches, Bytes, Unexamined, TypeErrors int
-	// Undecoded says that some page had recordList.Undecoded.
-	Undecoded bool
 	// Midway says that the pages before some cursor are unknown.
 	Midway bool
 }
 
 const (
+	// totalsFormat has an unused fourth field, so that the consoles of release 0.8.0 and this one read each other's links.
 	totalsFormat = "%d-%d-%d-%t-%t-%d"
 	// totalsRequired is the number of fields in the links of earlier releases.
 	totalsRequired = 5
 )
 
 func (t searchTotals) String() string {
-	return fmt.Sprintf(totalsFormat, t.Matches, t.Bytes, t.Unexamined, t.Undecoded, t.Midway, t.TypeErrors)
+	return fmt.Sprintf(totalsFormat, t.Matches, t.Bytes, t.Unexamined, false, t.Midway, t.TypeErrors)
 }
 
 func (t *searchTotals) parse(r *request) error {
 	if r.text("totals") == "" {
 		t.Midway = r.text("cursor") != ""
-	} else if n, _ := fmt.Sscanf(r.text("totals"), totalsFormat, &t.Matches, &t.Bytes, &t.Unexamined, &t.Undecoded, &t.Midway, &t.TypeErrors); n < totalsRequired {
+	} else if n, _ := fmt.Sscanf(r.text("totals"), totalsFormat, &t.Matches, &t.Bytes, &t.Unexamined, new(bool), &t.Midway, &t.TypeErrors); n < totalsRequired {
 		return invalid("the totals are malformed; search again")
 	}
 	return nil
@@ -50,14 +49,11 @@ func (l *recordList) account(r *scanResult) {
 		l.TypeErrors, l.TypeErrorReason = l.TypeErrors+r.TypeErrors, r.TypeError
 		l.Totals.TypeErrors += int(r.TypeErrors)
 	}
-	if r.undecoded {
-		l.Undecoded, l.Totals.Undecoded = append(l.Undecoded, r.Partition), true
-	}
 }
 
 // HasGaps reports whether the search may have missed a match.
 func (l *recordList) HasGaps() bool {
-	return len(l.Errors) > 0 || l.Totals.Unexamined > 0 || l.Totals.TypeErrors > 0 || l.Totals.Undecoded
+	return len(l.Errors) > 0 || l.Totals.Unexamined > 0 || l.Totals.TypeErrors > 0
 }
 
 // State describes a search that is not running.

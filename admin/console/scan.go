@@ -52,11 +52,8 @@ type scanRequest struct {
 	LastHeaders bool
 	// Trace adds when the first record was appended.
 	Trace bool
-	// Outcomes adds what has become of the records' transactions. An older leader leaves them unknown.
+	// Outcomes adds what has become of the records' transactions.
 	Outcomes bool `json:",omitempty"`
-
-	// An older leader would ignore the following fields. See askLeader.
-
 	// Search selects decoded records among those that pass Filter.
 	Search *searchTerms `json:",omitempty"`
 	// WholeHeaders returns as many uncut headers as fit into what the key and the value leave of their limits.
@@ -86,8 +83,6 @@ type scanResult struct {
 	// misses are those up to Next. Reason explains an unexamined record, and TypeError a type error.
 	misses
 	Reason, TypeError string `json:",omitempty"`
-	// undecoded says that an older leader has searched only the stored bytes.
-	undecoded bool
 }
 
 // misses counts the records that a search left out although they may be wanted.
@@ -147,18 +142,13 @@ func excerptOf(data []byte, limit int) excerpt {
 
 func (e excerpt) cut() bool { return len(e.Data) < e.Size }
 
-// filter selects records by substrings of their bytes. Empty fields match everything.
-type filter struct{ Key, Value, HeaderName, HeaderValue []byte }
+// filter selects records by the name of a header and a substring of its value. Empty fields match everything.
+type filter struct{ HeaderName, HeaderValue []byte }
 
-func (f *filter) empty() bool {
-	return len(f.Key)+len(f.Value)+len(f.HeaderName)+len(f.HeaderValue) == 0
-}
+func (f *filter) empty() bool { return len(f.HeaderName)+len(f.HeaderValue) == 0 }
 
 func (f *filter) matches(r *record.Record) bool {
-	if !bytes.Contains(r.Key, f.Key) || !bytes.Contains(r.Value, f.Value) {
-		return false
-	}
-	if len(f.HeaderName)+len(f.HeaderValue) == 0 {
+	if f.empty() {
 		return true
 	}
 	for headers := r.Headers(); ; {

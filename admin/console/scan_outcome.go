@@ -17,7 +17,7 @@ const (
 	txnAborted   txnOutcome = "aborted"
 	// txnUnstable is an open transaction, or one that follows an open one in its partition.
 	txnUnstable txnOutcome = "unstable"
-	// txnUnknown means that the leader could not tell, or runs an older release.
+	// txnUnknown means that the leader could not tell.
 	txnUnknown txnOutcome = "unknown"
 )
 

@@ -2,11 +2,9 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 
-	"ringlog/admin/clusterview"
 	"ringlog/admin/recordline"
 	"ringlog/admin/schemas"
 	"ringlog/admin/search"
@@ -44,33 +42,12 @@ func (q *scanRequest) selective() bool {
 	return !q.Filter.empty() || q.Search != nil && !q.Search.Empty()
 }
 
-// askLeader sends what an older leader would ignore with a method that it lacks. Such a leader can still filter stored
-// bytes, and its results say so. Headers that it cuts can be told by their sizes.
+// askLeader sends a scan to a leader. One that decodes records or returns whole headers has its own method.
 func (c *Console) askLeader(r *request, leader int32, q scanRequest) ([]scanResult, error) {
 	if q.Search == nil && !q.WholeHeaders {
 		return ask(r, c.scanQuery, leader, q)
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, r.peerTimeout)
-	defer cancel()
-	results, err := c.searchQuery.On(ctx, leader, q)
-	missing, is := errors.AsType[clusterview.Missing](err)
-	if !is {
-		return results, err
-	}
-	terms := cmp.Or(q.Search, &searchTerms{})
-	if missing.Reason != clusterview.OlderRelease || terms.Text != "" || terms.Expression != "" {
-		r.note([]clusterview.Missing{missing})
-		return nil, err
-	}
-	if q.Filter.empty() { // otherwise it selects the dead letters of a group
-		q.Filter.HeaderName, q.Filter.HeaderValue = terms.HeaderName, terms.HeaderValue
-	}
-	q.Filter.Key, q.Filter.Value, q.Search, q.WholeHeaders = terms.Key, terms.Value, nil, false
-	results, err = ask(r, c.scanQuery, leader, q)
-	for i := range results {
-		results[i].undecoded = len(terms.Key)+len(terms.Value)+len(terms.HeaderValue) > 0
-	}
-	return results, err
+	return ask(r, c.searchQuery, leader, q)
 }
 
 func (p *presenter) examine(partition int32, r *record.Record) (finding, error) {

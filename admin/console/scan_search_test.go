@@ -18,7 +18,6 @@ import (
 	"ringlog/broker/admission"
 	"ringlog/cluster/rpc"
 	"ringlog/extension"
-	"ringlog/record"
 )
 
 type leaderFunc = func(*Console, context.Context, scanRequest) ([]scanResult, error)
@@ -59,17 +58,20 @@ func withLeader(t *testing.T, serve leaderFunc, records ...extension.Record) fun
 
 const exportPath = apiPrefix + "records-export?"
 
-func TestOlderLeaderIsReported(t *testing.T) {
+func TestUnreachableLeaderIsReported(t *testing.T) {
 	expect := withLeader(t, func(*Console, context.Context, scanRequest) ([]scanResult, error) {
-		return nil, clusterview.Missing{Node: 2, Reason: clusterview.OlderRelease}
-	}, extension.Record{Value: []byte("paid")}, extension.Record{Value: []byte("open"), Headers: []record.Header{{Key: []byte("h"), Value: make([]byte, 300)}}})
-	expect("/ui/records?value=paid", "<mark>paid", "1 found", "only the stored bytes")
-	expect("/ui/records?value=absent", "0 found", "only the stored bytes")
-	expect("/ui/records?q=paid", "Partition 0: broker 2 runs an older release", "data-stalled", `rel="next"`)
+		return nil, clusterview.Missing{Node: 2, Reason: clusterview.Unreachable}
+	}, extension.Record{Value: []byte("paid")})
+	expect("/ui/records?q=paid", "Partition 0: broker 2 is unreachable", "data-stalled", `rel="next"`)
 	expect("/ui/records?filter=true&from=start", "0 found", "data-stalled")
-	expect(exportPath+"value=paid", "409", "older release")
-	expect(exportPath+"value=paid&partial=true", "200 OK", `"value":"paid"`)
-	expect(exportPath, "409", "offset 1 is too large")
+}
+
+func TestExportRejectsATruncatedRecord(t *testing.T) {
+	expect := withLeader(t, func(c *Console, ctx context.Context, q scanRequest) ([]scanResult, error) {
+		q.ValueBytes = 1
+		return c.serveScan(ctx, q)
+	}, extension.Record{Value: []byte("paid")})
+	expect(exportPath, "409", "offset 0 is too large")
 }
 
 func TestLeaderWithoutRegistryIsReported(t *testing.T) {

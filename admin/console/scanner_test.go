@@ -30,7 +30,7 @@ func drawLog(t *rapid.T) *fakeLog {
 		for range rapid.IntRange(1, 9).Draw(t, "records") {
 			delta += rapid.SampledFrom([]int32{0, 0, 2}).Draw(t, "removed")
 			value := bytes.Repeat([]byte(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "letter")), rapid.SampledFrom([]int{1, 300}).Draw(t, "size"))
-			builder.AppendAt(delta, rapid.Int64Range(0, 5).Draw(t, "time"), nil, value)
+			builder.AppendAt(delta, rapid.Int64Range(0, 5).Draw(t, "time"), nil, value, record.Header{Key: []byte("letter"), Value: value[:1]})
 			log.values[log.end+int64(delta)], delta = value, delta+1
 		}
 		batch, err := builder.Build()
@@ -70,7 +70,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		logs := []*fakeLog{drawLog(t), drawLog(t)}
 		q := scanRequest{Backward: rapid.Bool().Draw(t, "backward"), Limit: rapid.IntRange(1, 20).Draw(t, "limit"), ValueBytes: 1000,
-			Filter: filter{Value: []byte(rapid.SampledFrom([]string{"", "a"}).Draw(t, "filter"))}}
+			Filter: filter{HeaderValue: []byte(rapid.SampledFrom([]string{"", "a"}).Draw(t, "filter"))}}
 		budget, until := rapid.SampledFrom([]int{1, 3000, 1 << 20}).Draw(t, "budget"), time.Now().Add(rapid.SampledFrom([]time.Duration{-time.Hour, time.Hour}).Draw(t, "time"))
 		var decoding examiner
 		if rapid.Bool().Draw(t, "search") {
@@ -101,7 +101,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		for i, log := range logs {
 			var want []int64
 			for offset := results[i].Start; offset < log.end; offset++ {
-				if value := log.values[offset]; value != nil && bytes.Contains(value, q.Filter.Value) {
+				if value := log.values[offset]; value != nil && bytes.Contains(value, q.Filter.HeaderValue) {
 					if decoding != nil && offset%3 == 0 {
 						unexamined--
 						continue
@@ -136,7 +136,7 @@ func TestSearchStopsAtItsBudget(t *testing.T) {
 	}
 	for _, backward := range []bool{false, true} {
 		result := scanResult{End: log.end, Next: 500}
-		s := scanner{scanRequest: &scanRequest{Backward: backward, Limit: 10, Filter: filter{Value: []byte("absent")}}, result: &result, read: log.read, budget: 100_000, until: time.Now().Add(time.Hour)}
+		s := scanner{scanRequest: &scanRequest{Backward: backward, Limit: 10, Filter: filter{HeaderValue: []byte("absent")}}, result: &result, read: log.read, budget: 100_000, until: time.Now().Add(time.Hour)}
 		if err := s.run(unplaced); err != nil || result.Next == 500 || result.Next < 470 || result.Next > 511 {
 			t.Error(fmt.Sprint("backward=", backward), result.Next, result.Bytes, err)
 		}
