@@ -124,7 +124,7 @@ func (v *View) fetchSamples(ctx context.Context, h *history, node int32, after t
 			page, err := v.samples.On(bounded, source, request)
 			cancel()
 			if h.insert(page); len(page) < samplesPageMax {
-				complete = complete && (err == nil || MissingFor(source, err).Reason == OlderRelease)
+				complete = complete && err == nil
 				break
 			}
 			request.After = page[len(page)-1].At

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"ringlog/broker"
-	"ringlog/cluster/rpc"
 	"ringlog/group"
 	"ringlog/group/lag"
 )
@@ -73,10 +72,6 @@ func (v *View) serveLag(_ context.Context, selection lagSelection) (lagReport, e
 
 func (v *View) askLag(ctx context.Context, node int32, selection lagSelection) (lag.Snapshot, error) {
 	report, err := v.lag.stub.Call(ctx, node, selection)
-	if errors.Is(err, rpc.ErrUnsupported) { // release 50a6603 can only return all the lag that it knows
-		report.Snapshot, err = rpc.Remote[rpc.Raw, lag.Snapshot](v.broker().Peers(), rpc.LagSnapshot).Call(ctx, node, nil)
-		selection.narrow(&report.Snapshot)
-	}
 	for i := range report.Groups {
 		if id, binary := report.BinaryIDs[i]; binary {
 			report.Groups[i] = report.Groups[i].Renamed(string(id))

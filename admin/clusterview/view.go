@@ -135,25 +135,8 @@ type Broker struct {
 	Rates Rates `json:"rates"`
 	// Disks are in the order of the configuration. DiskBytes, DiskFreeBytes and DiskKeptFreeBytes are their sums.
 	Disks []Disk `json:"disks"`
-	// Facts is nil from older releases. Use HealthFacts.
+	// Facts is in every report of a broker. The console removes it from its responses.
 	Facts *health.Broker `json:"facts,omitempty"`
-}
-
-// HealthFacts returns the broker's facts, or as many of them as an older release reports.
-func (b *Broker) HealthFacts() health.Broker {
-	if b.Facts != nil {
-		return *b.Facts
-	}
-	facts := health.Broker{Partial: true, FailedLogs: int64(b.OfflineLogs) + b.PoisonedLogs}
-	if !b.Healthy {
-		facts.Failure = b.Health
-	} else if b.Health != "serving" {
-		facts.Notice = b.Health
-	}
-	for _, d := range b.Disks {
-		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})
-	}
-	return facts
 }
 
 // Disk has the figures of one data directory. The sizes are 0 while it is offline.

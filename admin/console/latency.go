@@ -25,7 +25,7 @@ type latency struct {
 	Brokers []brokerStages      `json:"brokers"`
 	History []clusterview.Point `json:"history"`
 	Stalls  stalls.Report       `json:"stalls"`
-	// WithoutStalls are the brokers whose release keeps no record of them.
+	// WithoutStalls is never set. It remains because the API has published it.
 	WithoutStalls []int32 `json:"without_stalls,omitempty"`
 }
 
@@ -71,23 +71,13 @@ func (c *Console) latency(r *request) (*latency, error) {
 		return c.View.History(ctx, window)
 	})
 	var slow stalls.Report
-	var older []int32
 	gather(&calls, r, &slow, func(ctx context.Context) (stalls.Report, []clusterview.Missing) {
-		report, missing := c.View.Stalls(ctx, stalls.Query{Window: window, Limit: stallsListed})
-		var absent []clusterview.Missing
-		for _, m := range missing {
-			if m.Reason == clusterview.OlderRelease { // the rest of the page may have its figures
-				older = append(older, m.Node)
-			} else {
-				absent = append(absent, m)
-			}
-		}
-		return report, absent
+		return c.View.Stalls(ctx, stalls.Query{Window: window, Limit: stallsListed})
 	})
 	var clients map[int32]clientmetrics.Listing
 	calls.Go(func() { clients, _ = c.clientsQuery.All(r.ctx, "") }) // the other calls report missing brokers
 	calls.Wait()
-	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster, WithoutStalls: older}
+	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster}
 	l.Stalls = slow.Visible(r.seesTopic)
 	if last := len(timed.Cluster) - 1; last > 0 && timed.Cluster[last].Mean > 0 {
 		l.Total = timed.Cluster[last]

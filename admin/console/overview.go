@@ -109,7 +109,7 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 		row := brokerRow{Node: b.ID, Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), Rack: b.RackName(), Voter: member.Voter || !r.image.Clustered(), State: "unreachable"}
 		if i := slices.IndexFunc(reports, func(report clusterview.Broker) bool { return report.Node == b.ID }); i >= 0 {
 			report := reports[i]
-			row.Report, row.State, row.facts = &report, "up", report.HealthFacts()
+			row.Report, row.State, row.facts = &report, "up", *report.Facts
 			report.Facts = nil // it has settings, which need DescribeConfigs
 			if !row.Report.Healthy {
 				row.State = "unhealthy"
@@ -121,8 +121,9 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 		} else if i := slices.IndexFunc(r.missing, func(m clusterview.Missing) bool { return m.Node == b.ID }); i >= 0 {
 			row.State = string(r.missing[i].Reason)
 		}
-		up := row.Report != nil || row.State == olderRelease
-		if row.facts.ID, row.facts.Partial = b.ID, row.facts.Partial || row.State == olderRelease; !up {
+		up := row.Report != nil
+		row.facts.ID = b.ID
+		if !up {
 			row.facts.Down = row.State
 		}
 		o.BrokersUp, o.Voters, o.VotersUp = o.BrokersUp+oneIf(up), o.Voters+oneIf(row.Voter), o.VotersUp+oneIf(up && row.Voter)
@@ -154,9 +155,6 @@ func (o *overview) addControllers(controllers []adminwire.Controller) {
 		o.Voters, o.VotersUp = o.Voters+oneIf(c.Voter), o.VotersUp+oneIf(c.Voter && c.State == adminwire.ControllerUp)
 	}
 }
-
-// olderRelease is the state of a broker that runs but has no console.
-const olderRelease = string(clusterview.OlderRelease)
 
 func oneIf(condition bool) int {
 	if condition {

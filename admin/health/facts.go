@@ -38,8 +38,6 @@ type Broker struct {
 	Down string `json:"-"`
 	// Partial says that the broker did not send this structure, so that a zero field may mean unknown.
 	Partial bool `json:"-"`
-	// Notice is a warning in the /healthz of such a broker.
-	Notice string `json:"-"`
 	// PartitionCount is that of the whole cluster.
 	PartitionCount int `json:"partition_count,omitempty"`
 	// Failure is why /healthz fails.

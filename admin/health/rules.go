@@ -184,7 +184,7 @@ var Rules = []Rule{
 			return []string{when(f.Unchecked > 0, "%d more partitions were not checked", f.Unchecked)}
 		},
 		broker: func(_ *Facts, b *Broker) string {
-			return when(b.Partial && b.Down == "", "reports only part of its health%s", when(b.Notice != "", ": %s", b.Notice))
+			return when(b.Partial && b.Down == "", "reports only part of its health")
 		},
 		remedy: "Ask as a user with Describe on the cluster and all topics, and look for older releases with `ringlog cluster upgrade status`."},
 }
