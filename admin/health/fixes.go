@@ -159,13 +159,8 @@ func disputedFixes(s subject) []fix {
 		}
 	}
 	setAside := lossless("", manual("free disk space on the follower, or raise ringlog.salvage.max.bytes"), wait("it sets the records aside"))
-	if s.PendingLevel > 0 {
-		setAside.Steps[0] = finalize
-	}
 	return []fix{setAside, counted(lossy("they cannot be set aside", fmt.Sprintf("%d offsets that only a follower has", offsets), runOn(s.topics, "cluster", "elect", "--unclean")), offsets)}
 }
-
-var finalize = run("cluster", "upgrade", "finalize")
 
 func unlistedFixes(s subject) []fix {
 	return []fix{
@@ -176,11 +171,7 @@ func unlistedFixes(s subject) []fix {
 }
 
 func supersededFixes(s subject) []fix {
-	take := lossless("no other copy of the cluster uses the store", run("tier", "take"))
-	if s.PendingLevel > 0 {
-		take.Steps = slices.Insert(take.Steps, 0, finalize)
-	}
-	return []fix{take}
+	return []fix{lossless("no other copy of the cluster uses the store", run("tier", "take"))}
 }
 
 // mismatchFixes starts with the mount, because tier take can claim an empty mount point.

@@ -18,13 +18,13 @@ const LostLogsMax = 100
 var logsLost = Rule{Kind: "logs-lost", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-lost-last-log", problems: func(f *Facts) (found []Problem) {
 	for i := range f.Brokers {
 		if b := &f.Brokers[i]; b.LostLogs > 0 {
-			found = append(found, lostLogs(f, b))
+			found = append(found, lostLogs(b))
 		}
 	}
 	return found
 }}
 
-func lostLogs(f *Facts, b *Broker) Problem {
+func lostLogs(b *Broker) Problem {
 	var topics, losses []string
 	for _, log := range b.Lost {
 		if !slices.Contains(topics, log.Topic) && len(topics) < topicsNamedMax {
@@ -39,9 +39,6 @@ func lostLogs(f *Facts, b *Broker) Problem {
 	}
 	accept := runOn(topics, "cluster", "accept-loss", "--yes")
 	giveUp := lossy("the files are gone", strings.Join(losses, "; ")+". With --dry-run the command lists the offsets", accept)
-	if f.PendingLevel > 0 {
-		giveUp.Steps = []step{finalize, accept}
-	}
 	return Problem{
 		Broker:  &b.ID,
 		Summary: fmt.Sprintf("broker %d has %d missing or corrupt log(s) that no other replica can replace", b.ID, b.LostLogs),

@@ -76,7 +76,7 @@ func explainDamage(d *adminwire.Damage) (cause, remedy string) {
 		return ", and tiered storage, which has them, does not respond", storeAccessRemedy
 	case d.State == adminwire.DamageWaiting:
 		return fmt.Sprintf(", and brokers %v, which may have them, do not respond", d.Absent),
-			fmt.Sprintf("Bring each back, or upgrade it if it runs an older release, and trim nothing until %s shows it in sync.", describe)
+			fmt.Sprintf("Bring each back, and trim nothing until %s shows it in sync.", describe)
 	case d.State == adminwire.DamageLost && len(d.Lost) > 0:
 		return ", and no copy can supply them all", fmt.Sprintf("Put removed segment files back, or give the lost offsets up with %s.", d.Fixes()[0].Steps[0])
 	case d.State == adminwire.DamageLost:

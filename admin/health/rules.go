@@ -56,7 +56,7 @@ var Rules = []Rule{
 		remedy:    "Bring back the broker or disk that holds them, check whether cluster accept-loss can restore them, and only as a last resort run `ringlog cluster elect --unclean {topics}`."},
 	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, doc: "recovery.md#restored-disks", fixes: disputedFixes, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
-		remedy:    "Finalize any upgrade and make room for salvage on the follower, or export the records and give them up with `ringlog cluster elect --unclean {topics}`."},
+		remedy:    "Make room for salvage on the follower, or export the records and give them up with `ringlog cluster elect --unclean {topics}`."},
 	recordsSalvaged, salvageHeld, salvageLost, transactionsHanging,
 	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
@@ -174,7 +174,7 @@ var Rules = []Rule{
 		remedy: "Replace the files before a restart, and check them with `ringlog doctor` on its host."},
 	clockSkewRule, expiryPausedRule, retentionHeldRule,
 	{Kind: "settings-differ", Severity: Warning, doc: "troubleshooting.md#resources-and-settings", Gathered: true, problems: settingsDiffer},
-	{Kind: "upgrade-pending", Severity: Warning, doc: "upgrade.md#rolling-upgrade", fixes: always(lossless("every node is upgraded", finalize)),
+	{Kind: "upgrade-pending", Severity: Warning, doc: "upgrade.md#rolling-upgrade", fixes: always(lossless("every node is upgraded", run("cluster", "upgrade", "finalize"))),
 		cluster: func(f *Facts) []string {
 			return []string{when(f.PendingLevel > 0, "finalization of level %d is pending", f.PendingLevel)}
 		},

@@ -54,13 +54,8 @@ func heldLogs(b *Broker) (found []finding) {
 		"Export their records with the command that `ringlog salvage list` gives, then follow the remedy for records-unreadable.",
 		manual("export their records, then follow the remedy for records-unreadable"))
 	add(c.Held-c.Uncompared-c.LeaderDamaged, "with records that it cannot set aside",
-		"Free disk space, or finish an upgrade with `ringlog cluster upgrade finalize`.",
-		finalize)
-	if c.Held > c.Uncompared+c.LeaderDamaged {
-		last := &found[len(found)-1]
-		last.fixes[0].When = "an upgrade is not finalized"
-		last.fixes = append(last.fixes, lossless("it is", manual("free disk space, or raise ringlog.salvage.max.bytes").On(b.ID)))
-	}
+		"Free disk space or raise ringlog.salvage.max.bytes, until `ringlog salvage list` shows no held log.",
+		manual("free disk space, or raise ringlog.salvage.max.bytes").On(b.ID))
 	return found
 }
 
