@@ -24,6 +24,7 @@ import (
 )
 
 // upgradedBroker runs in this process, on a data directory that a release without feature levels could have left.
+// Its startup raises the level to 4.
 type upgradedBroker struct {
 	*server.Server
 	t     *testing.T
@@ -144,7 +145,10 @@ var shareRequests = []kmsg.Request{
 	&kmsg.ShareFetchRequest{GroupID: new("q"), MemberID: new("m"), MaxRecords: 1, MaxBytes: 1 << 20},
 }
 
-func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
+// ignoredSetting needs meta.FeatureIgnoredSettings.
+const ignoredSetting = "metric.reporters=org.example.Reporter"
+
+func TestStandaloneBrokerStaysAtTheFloorUntilFinalization(t *testing.T) {
 	t.Parallel()
 	tier := "ringlog.remote.url=file://" + t.TempDir()
 	b := newUpgradedBroker(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true "+tier)
@@ -152,7 +156,7 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 	b.expect("topic create hidden", exitOK)
 	b.expect("group reset readers --topic jobs --to start --execute", exitOK)
 	b.expect("acl create --deny-principal ANONYMOUS --operation all --group closed --topic hidden", exitOK)
-	b.expectLevel("the setup", 1)
+	b.expectLevel("the setup", 4)
 
 	for what, c := range map[string]struct {
 		request kmsg.Request
@@ -173,11 +177,11 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 		"an acknowledgement": {&kmsg.ShareAcknowledgeRequest{GroupID: new("q"), MemberID: new("m"), ShareSessionEpoch: 1}, errorCode(kerr.ShareSessionNotFound)},
 	} {
 		b.expectText(what, b.ask(c.request), c.want)
-		b.expectLevel(what, 1)
+		b.expectLevel(what, 4)
 	}
 	for _, request := range shareRequests {
 		b.ask(request)
-		b.expectLevel(kmsg.NameForKey(request.Key()), 1)
+		b.expectLevel(kmsg.NameForKey(request.Key()), 4)
 	}
 	for line, code := range map[string]exitCode{
 		"consume jobs --queue readers NATIVE":                            exitRefused,
@@ -193,85 +197,45 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 		"config set broker all log.cleaner.backoff.ms=-1":                exitRefused,
 		"mirror create self --topics jobs --source " + b.Addr().String(): exitRefused,
 		"mirror pause none":                                              exitNotFound,
+		"config set broker all " + ignoredSetting + " --dry-run":         exitOK,
 		"cluster upgrade finalize --dry-run":                             exitOK,
 	} {
 		b.expect(line, code)
-		b.expectLevel(line, 1)
+		b.expectLevel(line, 4)
 	}
-	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 6", "run ringlog cluster upgrade finalize", "base 1 finalized", "queues 2 on-demand", "staging 2 pending")
+	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 6", "run ringlog cluster upgrade finalize", "ignored-settings 5 on-demand", "key-stores 5 pending")
+	b.expect("cluster status", exitOK, "finalization of level 6 is pending")
 	b.stop()
 	b.start(tier) // without an authorizer, the console needs no login
 	b.expectText("the console", b.page("/ui/queues"), "200 OK")
 	b.expectText("the console", b.page("/ui/queue?group=q"), "404 Not Found")
-	b.expectLevel("a restart and reads", 1)
+	b.expectLevel("a restart and reads", 4)
 
 	b.expect("group describe readers", exitOK) // waits for the coordinator
 	b.expectText("a worker", b.ask(shareHeartbeat("q", "m", 0, "jobs")), noErrorCode, `"MemberEpoch":1`)
-	b.expectLevel("the first worker", 2)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 2 of 6", "To use level 6 and end rollback, run ringlog cluster upgrade finalize", "staging 2 finalized", "redrive-marks 3 pending")
+	b.expectLevel("the first worker", 4)
+	b.expect("config set broker all "+ignoredSetting, exitOK)
+	b.expectLevel("an ignored setting", 4)
+	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 6", "To use level 6 and end rollback, run ringlog cluster upgrade finalize", "dead-jobs 6 pending")
 	b.expect("cluster upgrade finalize", exitOK, "Finalized at feature level 6.")
 	b.expectLevel("finalization", 6)
-}
-
-func TestUnclaimedStoreIsReportedUntilFinalization(t *testing.T) {
-	t.Parallel()
-	b := newUpgradedBroker(t, "")
-	clustered := fmt.Sprintf("peer-addr=127.0.0.1:%[1]d peers=1@127.0.0.1:%[1]d ringlog.remote.url=file://%s", porttest.Take(t, 1)[0], t.TempDir())
-	b.stop()
-	b.start(clustered)
-	expectWarning := func(after string, want bool) {
-		t.Helper()
-		status := b.expect("cluster status", exitOK)
-		for surface, got := range map[string]bool{
-			"cluster status": strings.Contains(status, "cannot claim its tiered store") && strings.Contains(status, "ringlog cluster upgrade finalize"),
-			"the console":    strings.Contains(b.page("/ui/"), "cannot claim its tiered store"),
-			"the metrics":    strings.Contains(b.page("/metrics"), `ringlog_problems{kind="tier-store-unclaimed",severity="warning"} 1`),
-		} {
-			if got != want {
-				t.Errorf("after %s: warning in %s is %t, want %t", after, surface, got, want)
-			}
-		}
-	}
-	b.expectText("without tiered topics", b.page("/metrics"), `ringlog_problems{kind="tier-store-unclaimed",severity="warning"} 0`)
-	b.expect("config set topic jobs remote.storage.enable=true", exitOK)
-	expectWarning("tiering a topic", true)
-	b.expect("cluster upgrade finalize", exitOK)
-	b.stop() // the console caches what brokers report
-	b.start(clustered)
-	expectWarning("finalization", false)
 }
 
 func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
 	t.Parallel()
 	b := newUpgradedBroker(t, "")
 	b.stop()
-	b.start(fmt.Sprintf("peer-addr=127.0.0.1:%[1]d peers=1@127.0.0.1:%[1]d ringlog.remote.url=file://%s", porttest.Take(t, 1)[0], t.TempDir()))
-	b.expectLevel("becoming a cluster", 1)
-	told := func(f meta.Feature) string {
-		return fmt.Sprintf("feature %s needs feature level 2 and the cluster is at 1; upgrade every node, then run ringlog cluster upgrade finalize", f)
-	}
-	queues := told(meta.FeatureQueues)
-	for _, request := range append([]kmsg.Request{shareHeartbeat("q", "m", 0, "jobs"), shareReset("q", "jobs", 0)}, shareRequests...) {
-		b.expectText(kmsg.NameForKey(request.Key()), b.ask(request), errorCode(kerr.UnsupportedVersion), queues)
-	}
-	b.expect("consume jobs --queue q", exitRefused, queues)
-	b.expect("consume jobs --queue q NATIVE", exitRefused, queues)
-	b.expect("queue list", exitOK, queues)
-	b.expect("queue describe q", exitNotFound, queues)
-	b.expect("queue redrive q", exitNotFound, queues)
-	b.expect("queue reset q --topic jobs --to end --execute", exitRefused, queues)
-	b.expect("config set group q share.auto.offset.reset=earliest", exitRefused, queues)
-	b.expect("config set broker all log.cleaner.backoff.ms=1", exitRefused, told(meta.FeatureDynamicSettings))
-	b.expect("mirror create self --topics jobs --source "+b.Addr().String(), exitRefused, told(meta.FeatureMirrors))
-	b.expect("tier take", exitRefused, told(meta.FeatureStoreClaims))
-	b.expectText("the console", b.page("/ui/queues"), "200 OK", queues)
-	b.expectText("the console", b.page("/ui/queue?group=q"), "409 Conflict", queues)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 6", "queues 2 pending")
-	b.expectLevel("rejections", 1)
+	b.start(fmt.Sprintf("peer-addr=127.0.0.1:%[1]d peers=1@127.0.0.1:%[1]d", porttest.Take(t, 1)[0]))
+	b.expectLevel("becoming a cluster", 4)
+	b.expect("config set broker all "+ignoredSetting, exitRefused,
+		"feature ignored-settings needs feature level 5 and the cluster is at 4; upgrade every node, then run ringlog cluster upgrade finalize")
+	b.expect("queue reset q --topic jobs --to end --execute", exitOK)
+	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 6", "ignored-settings 5 pending")
+	b.expectLevel("a rejection", 4)
 
 	b.expect("cluster upgrade finalize", exitOK)
 	b.expectLevel("finalization", 6)
-	b.expect("queue reset q --topic jobs --to end --execute", exitOK)
+	b.expect("config set broker all "+ignoredSetting, exitOK)
 }
 
 func TestFeatureTableOfTheManual(t *testing.T) {

@@ -17,8 +17,8 @@ const replicaWeight = 4 << 20
 
 const diskMoveHelp = `The replicas stay online, and requests wait briefly at the switch. The broker
 setting replica.alter.log.dirs.io.max.bytes.per.second limits the rate. If the
-command is interrupted the moves continue; run it again to wait for them. From
-feature level 3 they also resume after a restart or the return of a disk.
+command is interrupted the moves continue; run it again to wait for them. They
+also resume after a restart or the return of a disk.
 
 The copy is verified. A replica with corrupt records is copied again from
 another broker; if none has them, the command names the offsets and fails.`

@@ -71,7 +71,7 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler,
 }
 
 // isReusable reports whether a broker's sample is recent and has every partition of the group's topics. A broker leaves
-// out the partitions that it cannot observe, and release 50a6603 does not say so.
+// out the partitions that it cannot observe.
 func isReusable(g *lag.GroupStanding, topics kadm.TopicDetails, now time.Time) bool {
 	return g != nil && now.Sub(g.SeenAt) <= brokerLagAgeMax && !slices.ContainsFunc(g.Topics, func(t lag.TopicStanding) bool {
 		return len(t.Partitions) != len(topics[t.Topic].Partitions)

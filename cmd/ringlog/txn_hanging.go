@@ -18,7 +18,7 @@ func newTxnHanging(app *application) *cobra.Command {
 		Short: "List or abort transactions that no coordinator will end",
 		Long: `List the transactions that are open in a partition although no coordinator knows them, as after an unclean election or an accepted loss. ` +
 			`They block read_committed consumers for good. Their producers may have committed them, so --abort can hide committed records from those consumers; ` +
-			`from feature level 3 on, it first copies them to salvage if there is room. Listing needs Describe on the cluster, and aborting needs Alter.`,
+			`it first copies them to salvage if there is room. Listing needs Describe on the cluster, and aborting needs Alter.`,
 		Example: "  ringlog txn hanging\n  ringlog txn hanging --abort",
 		Args:    exactly(),
 	}
