@@ -1,5 +1,3 @@
-//
-// This package is implementation, and can change in any release.
 package kafka
 
 import (
