@@ -28,21 +28,52 @@ func olderRelease(node peer.Identity) error {
 		errOlderRelease, node.NodeID, node.Address)
 }
 
-// checkReleases fails if a starting node sees one of an older release. It ignores one that the quorum already runs
-// without, unless this node would raise the level.
-func checkReleases(seen []sighting, raises bool) error {
+// checkReleases fails if a starting node sees one of an older release. It ignores one that the cluster already runs
+// without, unless this node would raise the level. image is empty for a new node.
+func checkReleases(image *meta.Image, seen []sighting) error {
+	known := image.ClusterID != ""
+	raises := known && isBelowFloor(image)
 	served := slices.ContainsFunc(seen, func(s sighting) bool { return s.HasQuorum && !isOlderRelease(s.Identity) })
 	for _, s := range seen {
-		if isOlderRelease(s.Identity) && (raises || s.HasQuorum || !served) {
+		excluded := !s.HasQuorum && (served || known && !image.Alive(s.NodeID))
+		if isOlderRelease(s.Identity) && (raises || !excluded) {
 			return olderRelease(s.Identity)
 		}
 	}
 	return nil
 }
 
-// raiseToFloor repeats its check before each attempt, because controllers may restart with other settings meanwhile.
+// checkFloor is the part of Verify that keeps an upgrade from harming the cluster. seen has the voters and seeds.
+func (n *Node) checkFloor(ctx context.Context, seen []sighting) error {
+	stored := n.options.Stored
+	if stored.ClusterID == "" {
+		return nil
+	}
+	if n.options.Role.Wanted == meta.RoleController && !stored.Finalized(meta.FeatureControllerSettings) {
+		// Other nodes may have raised the level while this one was down.
+		if err := checkWeakening(map[int32]map[string]string{n.id(): n.options.Settings}); err != nil {
+			return err
+		}
+	}
+	if stored.Level() >= meta.LevelPeerMin { // no older release can be a member
+		return nil
+	}
+	others := n.probeWhere(ctx, stored, func(m meta.Member) string {
+		if m.Voter {
+			return ""
+		}
+		return m.PeerAddress
+	})
+	return checkReleases(stored, append(others, view{n.identity(), stored, seen}.members()...))
+}
+
+// raiseToFloor repeats its checks before each attempt, because other nodes may start meanwhile.
 func (n *Node) raiseToFloor(ctx context.Context) error {
 	for isBelowFloor(n.image()) {
+		members := n.probeWhere(ctx, n.image(), n.lastAddress)
+		if err := checkReleases(n.image(), members); err != nil {
+			return err
+		}
 		known, err := n.checkInheritedSettings(ctx)
 		if err != nil {
 			return err
@@ -69,16 +100,17 @@ func (n *Node) checkInheritedSettings(ctx context.Context) (known bool, err erro
 		return true, nil
 	}
 	var others []int32
-	voting := 0
+	settings, voting := map[int32]map[string]string{}, 0
 	for _, m := range image.MembersWith(meta.RoleController) {
 		if m.ID != n.id() {
 			others = append(others, m.ID)
+		} else {
+			settings[m.ID] = nil // it may be about to become a broker too
 		}
 		if m.Voter {
 			voting++
 		}
 	}
-	settings := map[int32]map[string]string{}
 	responses, _ := n.calls.settings.CallEach(ctx, others, struct{}{})
 	maps.Copy(settings, responses)
 	if n.options.Role.Wanted == meta.RoleController {

@@ -13,18 +13,25 @@ func TestOlderReleasesStopAStartingNode(t *testing.T) {
 		return sighting{Identity: peer.Identity{NodeID: id, Level: int16(level), HasQuorum: hasQuorum}}
 	}
 	const older, oldest = meta.LevelPeerMin - 1, 0
+	empty, below := meta.NewImage(), threeVoters(t)
+	fenced := applied(t, below, meta.RaiseLevel{Level: meta.LevelFloor}) // no broker has registered
+	alive := applied(t, fenced, meta.StartBroker{ID: 3, DirectoryID: member(3).DirectoryID, Host: "host", Port: 1})
+	straggler := []sighting{node(2, meta.LevelMax, false), node(3, older, false)}
 	for name, c := range map[string]struct {
-		seen          []sighting
-		raises, stops bool
+		image *meta.Image
+		seen  []sighting
+		stops bool
 	}{
-		"peers of 0.8.0":                   {seen: []sighting{node(2, meta.LevelPeerMin, true), node(3, meta.LevelMax, false)}, raises: true},
-		"an older cluster":                 {seen: []sighting{node(2, older, true)}, stops: true},
-		"an older cluster without quorum":  {seen: []sighting{node(2, older, false)}, stops: true},
-		"an unfinished upgrade to 0.8.0":   {seen: []sighting{node(2, meta.LevelPeerMin, true), node(3, older, true)}, stops: true},
-		"a member that returns too old":    {seen: []sighting{node(2, meta.LevelMax, true), node(3, older, false)}},
-		"one that a raise would terminate": {seen: []sighting{node(2, meta.LevelPeerMin, true), node(3, oldest, false)}, raises: true, stops: true},
+		"peers of 0.8.0":                   {below, []sighting{node(2, meta.LevelPeerMin, true), node(3, meta.LevelMax, false)}, false},
+		"an older cluster":                 {fenced, []sighting{node(2, older, true)}, true},
+		"older founders":                   {empty, []sighting{node(2, older, false)}, true},
+		"older brokers without a quorum":   {alive, straggler, true},
+		"an unfinished upgrade to 0.8.0":   {fenced, []sighting{node(2, meta.LevelPeerMin, true), node(3, older, true)}, true},
+		"a member that returns too old":    {alive, []sighting{node(2, meta.LevelMax, true), node(3, older, false)}, false},
+		"a restart beside such a member":   {fenced, straggler, false},
+		"one that a raise would terminate": {below, []sighting{node(2, meta.LevelPeerMin, true), node(3, oldest, false)}, true},
 	} {
-		if err := checkReleases(c.seen, c.raises); errors.Is(err, errOlderRelease) != c.stops {
+		if err := checkReleases(c.image, c.seen); errors.Is(err, errOlderRelease) != c.stops {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

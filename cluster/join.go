@@ -97,7 +97,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	}
 	members, conflict := chooseMembers(self, clusterID, seen)
 	founding.absent = len(members) == 0 && conflict == nil && hasAbsentSeed(err)
-	if conflict = cmp.Or(conflict, checkReleases(seen, false)); conflict != nil {
+	if conflict = cmp.Or(conflict, checkReleases(meta.NewImage(), seen)); conflict != nil {
 		return nil, conflict
 	}
 	cluster := members

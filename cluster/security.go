@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"ringlog/meta"
 )
@@ -69,21 +68,10 @@ func (n *Node) settleProtections(ctx context.Context) error {
 
 // probeMembers returns the running members whose records the metadata may lack because the voters were restored.
 func (n *Node) probeMembers(ctx context.Context) []sighting {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	image := n.image()
-	seen := make([]sighting, len(image.Members()))
-	var probes sync.WaitGroup
-	for i, m := range image.Members() {
-		if m.ID != n.id() && !m.Voter {
-			probes.Go(func() {
-				known, _ := n.lookup(m.ID)
-				if found, err := n.probe(ctx, known.Address); err == nil {
-					seen[i].Identity = found
-				}
-			})
+	return n.probeWhere(ctx, n.image(), func(m meta.Member) string {
+		if m.Voter {
+			return ""
 		}
-	}
-	probes.Wait()
-	return view{n.identity(), image, seen}.members()
+		return n.lastAddress(m)
+	})
 }

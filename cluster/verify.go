@@ -85,6 +85,30 @@ func (n *Node) survey(ctx context.Context, others ...string) ([]sighting, error)
 	return seen, errors.Join(errs...)
 }
 
+// probeWhere returns the other members of an image that respond at the given addresses. It skips those without one.
+func (n *Node) probeWhere(ctx context.Context, image *meta.Image, address func(meta.Member) string) []sighting {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	seen := make([]sighting, len(image.Members()))
+	var probes sync.WaitGroup
+	for i, m := range image.Members() {
+		if at := address(m); m.ID != n.id() && at != "" {
+			probes.Go(func() {
+				if found, err := n.probe(ctx, at); err == nil {
+					seen[i].Identity = found
+				}
+			})
+		}
+	}
+	probes.Wait()
+	return view{n.identity(), image, seen}.members()
+}
+
+func (n *Node) lastAddress(m meta.Member) string {
+	known, _ := n.lookup(m.ID)
+	return known.Address
+}
+
 func (n *Node) isOwnAddress(address string) bool {
 	return address == n.options.Self.Address || address == n.options.Founding.Own
 }
@@ -107,7 +131,8 @@ func (n *Node) Verify(ctx context.Context) error {
 		return err
 	}
 	n.verified = seen
-	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.checkStored(stored, n.id()), n.checkProtections(view{self, stored, seen}.members()...))
+	v := view{self, stored, seen}
+	return cmp.Or(v.check(), n.options.Role.checkStored(stored, n.id()), n.checkProtections(v.members()...), n.checkFloor(ctx, seen))
 }
 
 // view is what a starting node knows: its own metadata, and the nodes that respond.
@@ -167,7 +192,7 @@ func (v view) check() error {
 			return duplicate(s.Identity)
 		}
 	}
-	if err := checkReleases(members, v.image.ClusterID != "" && isBelowFloor(v.image)); err != nil {
+	if err := checkReleases(v.image, members); err != nil {
 		return err
 	}
 	if moved(v.image, v.self) {
