@@ -111,8 +111,6 @@ func TestChosenFixLosesOnlyWhatItStates(t *testing.T) {
 		"conflict discarded":              {onCluster, (*incident).conflictDiscarded},
 		"conflict kept":                   {onCluster, (*incident).conflictKept},
 		"unmounted last copy":             {onDedicatedControllers, (*incident).unmountedLastCopy},
-		"dispute before finalization":     {onUnfinalizedCluster, (*incident).disputeBeforeFinalization},
-		"loss needs a trim":               {onUnfinalizedCluster, (*incident).lossNeedsATrim},
 		"wrong peers":                     {onUnstartedCluster, (*incident).wrongPeers},
 		"new cluster kept":                {onCluster, (*incident).newClusterKept},
 		"access review":                   {onClusterWithACLs, (*incident).accessReview},

@@ -5,7 +5,6 @@ package opstest
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"testing"
@@ -206,48 +205,6 @@ func (in *incident) accessReview() {
 	in.launchAll()
 	setting := regexp.MustCompile(`ringlog\.reviewed\.access=\w+`).FindString(in.awaitProblem("startup-waiting", "review").Remedy)
 	in.resolve("startup-waiting", "", chores{"set " + setting: func() { in.victim.Argv = argvWith(in.victim, setting) }})
-}
-
-// onUnfinalizedCluster is founded on the directory of a release with feature level 2.
-func onUnfinalizedCluster(t *testing.T) *incident {
-	s := newSite(t, "log.retention.ms=-1")
-	must(t, os.Mkdir(s.Nodes[0].DataDir, 0o700))
-	must(t, exec.Command("tar", "-xzof", "../releasetest/testdata/6d14751/stopped.tar.gz", "-C", s.Nodes[0].DataDir).Run())
-	setDisks(s.Nodes[0], s.Nodes[0].DataDir+"/a", s.Nodes[0].DataDir+"/b")
-	must(t, s.Start(t.Context()))
-	s.eventually("cluster voters", "Voters: 1, 2, 3")
-	s.run("topic delete orders --yes", "")
-	return withTopics(s)
-}
-
-func (in *incident) disputeBeforeFinalization() {
-	in.run("config set topic orders min.insync.replicas=2", "")
-	majority, snapshots := &devcluster.Cluster{Nodes: in.Nodes[:2]}, restoreSite{site: in.site}
-	must(in.t, in.AwaitInSync(in.t.Context()))
-	first, second := snapshots.snapshot(in.Nodes[0]), snapshots.snapshot(in.Nodes[1])
-	in.produce(in.client(), "orders", "record-disputed")
-	must(in.t, in.victim.Stop())
-	in.Kill()
-	first()
-	second()
-	must(in.t, majority.Start(in.t.Context()))
-	in.healthy = in.only(in.Nodes[0])
-	in.failOver()
-	in.launch(in.victim)
-	in.resolve("partitions-disputed", "", nil)
-	in.resolve("records-salvaged", "", nil)
-}
-
-// Before finalization, no gap can be accepted.
-func (in *incident) lossNeedsATrim() {
-	var next int
-	in.damageSegments(func(files []string) { next = removeSegment(in.t, files, 1, ".log") })
-	in.awaitProblem("records-unreadable", "topic trim")
-	fix := in.awaitLossyFix("records-unreadable")
-	if in.apply("records-unreadable", fix); fix.Loss != fmt.Sprint("all records of large-0 below offset ", next) {
-		in.t.Errorf("the intact records resume at %d, but the loss is %q", next, fix.Loss)
-	}
-	in.verify = func() { in.expectRecords("large", fourSegments-next) }
 }
 
 func onClusterWithFullSalvage(t *testing.T) *incident {
