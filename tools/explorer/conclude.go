@@ -148,7 +148,7 @@ func (r *run) inspect(s status) ending {
 		r.noteSalvage(s)
 	}
 	end := ending{healthy: s.Healthy, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{}, hidden: map[partition]bool{},
-		visible: map[position]bool{}, stable: map[partition]int64{}, abortsWithoutCopy: r.abortsWithoutCopy(s)}
+		visible: map[position]bool{}, stable: map[partition]int64{}}
 	defect := func(p partition, what string, err error) {
 		if err != nil {
 			end.defects, end.hidden[p] = append(end.defects, fmt.Sprintf("%v is %s: %s", p, what, oneLine(err.Error()))), true

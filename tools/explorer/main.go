@@ -23,7 +23,7 @@ import (
 func main() {
 	c := campaign{Output: os.Stdout}
 	flag.StringVar(&c.Binaries.Current, "binary", "bin/ringlog", "the `program` under test")
-	flag.StringVar(&c.Binaries.Previous, "previous", "", "the `program` of the previous release, for histories with mixed releases")
+	flag.StringVar(&c.Binaries.Previous, "previous", "", "the `program` of the previous release, 0.8.0 or later, for histories with mixed releases")
 	flag.IntVar(&c.Parallel, "parallel", 6, "histories that run at the same time, at most 16")
 	flag.DurationVar(&c.Duration, "duration", 10*time.Minute, "start no history after this time")
 	flag.DurationVar(&c.Shrink, "shrink", 0, "time to spend on shrinking each failing history")

@@ -64,11 +64,9 @@ func (n *node) launch(binary string) error {
 	for _, setting := range n.settings {
 		n.Argv = append(n.Argv, "--set", setting)
 	}
-	if !n.previous { // replica.lag.time.max.ms would turn it off
-		n.Argv = append(n.Argv, "--set", "ringlog.replica.stall.ms=300")
-		if n.early { // the silence cannot be shorter, so the session has to be longer
-			n.Argv = append(n.Argv, "--set", "ringlog.leader.silence.ms=1500", "--set", "broker.session.timeout.ms=2250")
-		}
+	n.Argv = append(n.Argv, "--set", "ringlog.replica.stall.ms=300") // replica.lag.time.max.ms would turn it off
+	if n.early {                                                     // the silence cannot be shorter, so the session has to be longer
+		n.Argv = append(n.Argv, "--set", "ringlog.leader.silence.ms=1500", "--set", "broker.session.timeout.ms=2250")
 	}
 	n.launched, n.frozen, n.logStart = true, false, len(n.log())
 	if n.PeerAdvertised != "" && n.endProxy == nil {

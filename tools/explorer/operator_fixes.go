@@ -107,11 +107,6 @@ func (o *operator) runLossy(s status, arguments []string) {
 	case "cluster accept-loss":
 		o.acceptLoss(arguments)
 		return
-	case "txn hanging":
-		if o.abortsWithoutCopy(s) {
-			o.abortHanging(arguments)
-			return
-		}
 	case "tier release":
 		o.exportHeld()
 	case "cluster elect":
@@ -126,17 +121,6 @@ func (o *operator) runLossy(s status, arguments []string) {
 	}
 	if o.command(remedyTimeout, arguments...).ok && slices.Contains(arguments, "--log-ends") {
 		o.ledger.acceptEnds(func(p partition) bool { return len(logsOf(arguments[len(arguments)-1], p)) > 0 })
-	}
-}
-
-// abortHanging excuses the records that the command lists, but only if an earlier event has lost their outcome.
-func (o *operator) abortHanging(arguments []string) {
-	var listed []adminwire.Hanging
-	o.command(remedyTimeout, append(slices.Clone(arguments), "--json")...).decode(&listed)
-	for _, h := range listed {
-		o.ledger.excuse(func(_ mark, e entry) bool {
-			return e.outcomeLost && e.partition == partition{h.Topic, h.Partition} && e.offset >= h.FirstOffset
-		})
 	}
 }
 

@@ -34,7 +34,7 @@ package main
 //
 // Transaction markers carry no marks. A transaction may therefore end either way once as many nodes have had storage
 // faults as it has replicas, or a command or status has named a loss in its partition or in __transaction_state. If it
-// hangs, status must fail. At feature level 3, its acknowledged records may be hidden only if salvage has them or a
+// hangs, status must fail. Its acknowledged records may be hidden only if salvage has them or a
 // command stated the loss. Compaction may remove them only if a lost-outcome entry has them, or had them until a
 // reported eviction. Such an entry excuses nothing else.
 
@@ -263,8 +263,6 @@ func (l *ledger) acceptEnds(onDisk func(partition) bool) {
 // ending is what clients and the explorer see at the end of a history.
 type ending struct {
 	healthy bool
-	// abortsWithoutCopy says that a part of the history ran below feature level 3.
-	abortsWithoutCopy bool
 
 	served map[position]mark
 	starts map[partition]int64

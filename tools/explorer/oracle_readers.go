@@ -30,8 +30,8 @@ func (l *ledger) stateOutcomes(match func(entry) bool) {
 }
 
 // mayBeHidden reports whether read-committed consumers may miss a record of a committed transaction.
-func (l *ledger) mayBeHidden(e entry, end ending) bool {
-	return l.undecided(e) && (e.setAside || e.salvaged || e.outcomeStated || end.abortsWithoutCopy)
+func (l *ledger) mayBeHidden(e entry) bool {
+	return l.undecided(e) && (e.setAside || e.salvaged || e.outcomeStated)
 }
 
 // undecided reports whether the transaction of a record may end either way.
@@ -53,7 +53,7 @@ func (l *ledger) isolation(end ending, details map[class][]string) {
 		case !read || end.visible[at]:
 		case at.offset >= stable:
 			blocked[at.partition] = true
-		case e.acknowledged && !l.mayBeHidden(e, end):
+		case e.acknowledged && !l.mayBeHidden(e):
 			details[Lost] = append(details[Lost], fmt.Sprintf("%v hides offset %d from read-committed consumers", at.partition, at.offset))
 		}
 	}

@@ -274,7 +274,6 @@ func TestOracle(t *testing.T) {
 		"hanging after a report":      {[]class{falseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
 
 		"marker lost":                      {lost, func(s *scene) { s.loseMarker() }},
-		"marker lost below level 3":        {fine, func(s *scene) { s.loseMarker(); s.end.abortsWithoutCopy = true }},
 		"marker lost, set aside":           {fine, func(s *scene) { s.loseMarker().setAside = true }},
 		"marker lost, stated":              {fine, func(s *scene) { s.loseMarker(); s.stated(orders, 1, 1) }},
 		"marker lost, divergence reported": {lost, func(s *scene) { s.loseMarker(); s.reported[orders] = true }},

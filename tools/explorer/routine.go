@@ -40,7 +40,6 @@ func (g *generator) deployRoutine(mixed bool) {
 		d.Late = d.brokers()[3:]
 	}
 	if g.chance(30) && mixed {
-		d.Late = without(d.Late, sequence(1, 3)) // below feature level 3, a topic keeps the factor that it was created with
 		d.Previous = without(d.nodes(), d.Late)
 	}
 	g.down = slices.Clone(d.Late)

@@ -28,27 +28,23 @@ type exception struct {
 var exceptions = map[string]exception{
 	"tier-deletion-delayed": {after: (*run).resemblesClone, holds: inRemoteStore},
 	"tier-objects-held":     {after: func(r *run) bool { return r.plan.has(ColdCopy) || r.plan.has(Readdress) }, holds: inRemoteStore},
-	"logs-left-over":        {after: (*run).upgradesBySnapshot, holds: onDisks},
-	"metadata-changed":      {after: (*run).upgradesBySnapshot},
 	"upgrade-pending":       {after: (*run).upgrades},
-	"salvage-accepted": {after: func(r *run) bool {
-		return slices.ContainsFunc(r.ledger.entries, entry.dropped) || r.beganBelowLevel3 && r.plan.has(Trim)
-	}},
+	"salvage-accepted":      {after: func(r *run) bool { return slices.ContainsFunc(r.ledger.entries, entry.dropped) }},
 	"records-salvaged": {after: func(r *run) bool {
 		return slices.ContainsFunc(r.ledger.entries, func(e entry) bool { return e.dropped() && e.inSync < 3 })
 	}, fails: true},
-	"batches-kept":    {after: never}, // no history cuts the power
-	"expiry-paused":   {after: never}, // no history lasts an hour
-	"replica-slow":    {after: never}, // no history has heavy reads or a distant link
-	"retention-held":  {after: never}, // no history replaces a configuration file
-	"startup-waiting": {after: never}, // all voters run in the end
+	"batches-kept":     {after: never},                 // no history cuts the power
+	"expiry-paused":    {after: never},                 // no history lasts an hour
+	"logs-left-over":   {after: never, holds: onDisks}, // no history starts below the floor of the feature levels
+	"metadata-changed": {after: never},                 // likewise
+	"replica-slow":     {after: never},                 // no history has heavy reads or a distant link
+	"retention-held":   {after: never},                 // no history replaces a configuration file
+	"startup-waiting":  {after: never},                 // all voters run in the end
 }
 
 func never(*run) bool { return false }
 
 func (r *run) upgrades() bool { return mixedRelease(r.plan.Deployment) }
-
-func (r *run) upgradesBySnapshot() bool { return r.beganBelowLevel3 && r.plan.has(Churn) }
 
 func (r *run) resemblesClone() bool {
 	return r.plan.has(Reboot) || r.plan.has(Readdress) || r.upgrades() || r.unknownToStore

@@ -66,8 +66,6 @@ type run struct {
 	uploaded map[string]marks
 	// unknownToStore is set once a broker has started that had not used the remote store.
 	unknownToStore bool
-	// beganBelowLevel3 is set only in routine histories.
-	beganBelowLevel3 bool
 	// commands counts the launches of the CLI.
 	commands   int
 	commandCPU time.Duration
@@ -185,7 +183,6 @@ func (r *run) deploy(basePort int) (err error) {
 		}
 	}
 	r.settle()
-	r.beganBelowLevel3 = r.plan.Routine && r.upgrades() && r.status().Level < 3
 	return err
 }
 

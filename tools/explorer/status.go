@@ -10,10 +10,9 @@ import (
 	"ringlog/internal/adminwire"
 )
 
-// status is the output of `ringlog cluster status --json`. Older releases have no findings.
+// status is the output of `ringlog cluster status --json`.
 type status struct {
 	Healthy  bool
-	Level    int `json:"feature_level"`
 	Problems []string
 	Brokers  []struct {
 		ID    int32
@@ -56,9 +55,6 @@ func (r *run) status() (s status) {
 	s.Healthy = s.Healthy || r.failsOnlyByException(s)
 	return s
 }
-
-// abortsWithoutCopy reports whether brokers may have aborted a transaction with a lost outcome without setting it aside.
-func (r *run) abortsWithoutCopy(s status) bool { return s.Level < 3 || mixedRelease(r.plan.Deployment) }
 
 // acceptDisputes excuses the offsets that status says an unclean election will discard.
 func (r *run) acceptDisputes(s status) {
