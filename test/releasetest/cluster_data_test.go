@@ -65,36 +65,60 @@ func (f clusterFixture) address(offset int) string {
 	return fmt.Sprint("127.0.0.1:", f.basePort+offset)
 }
 
-// layOut fails if another program listens on one of the nodes' ports.
-func (f clusterFixture) layOut(t *testing.T, release string) storedCluster {
-	dir, binary, extended := ringlogtest.KeptOnFailure(t), binaryUnderTest(t), since(firstWithQueues, release)
+func (f clusterFixture) archive(release string) string { return baseline(release, f.name+".tar.gz") }
+func (f clusterFixture) listing(release string) string { return baseline(release, f.name+".txt") }
+
+// options describe the nodes of a release's fixture, in a new directory.
+func (f clusterFixture) options(t *testing.T, release, binary string) devcluster.Options {
+	dir := ringlogtest.KeptOnFailure(t)
 	options := devcluster.Options{
 		Binary: binary, Dir: dir, Nodes: 3, BasePort: f.basePort, OnExit: func(_ *devcluster.Node, err error) { t.Error(err) },
 		Settings: slices.Concat(timeless, tiering(filepath.Join(dir, "remote")), []string{
 			"transaction.state.log.num.partitions=2", "transaction.max.timeout.ms=2147483647", "super.users=User:ANONYMOUS;User:viewer",
-			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"listener.security.protocol.map=NATIVE:PLAINTEXT,PEER:PLAINTEXT,ADMIN:PLAINTEXT"}),
 	}
-	if extended {
+	if since(firstWithQueues, release) {
 		options.Controllers, options.Place = 1, func(n *devcluster.Node) {
 			if n.ID < devcluster.FirstControllerID {
 				n.DataDir = twoDisks(n.DataDir)
 			}
 		}
 	}
+	return options
+}
+
+// layOut fails if another program listens on one of the nodes' ports.
+func (f clusterFixture) layOut(t *testing.T, release string) storedCluster {
+	options := f.options(t, release, binaryUnderTest(t))
+	options.Settings = append(options.Settings, "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512")
 	cluster, err := devcluster.New(options)
 	must(t, err)
 	t.Cleanup(cluster.Kill)
-	sasl := func(id int32) string { return f.address(4*devcluster.NodesMax + int(id)) }
 	for _, n := range cluster.Nodes {
-		n.Argv = append(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+sasl(n.ID))
+		n.Argv = append(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+f.sasl(n.ID))
 	}
-	c := storedCluster{Cluster: cluster, operator: operate(t, binary, cluster.Nodes[0]), dir: dir, sasl: sasl(1), extended: extended}
+	return f.attach(t, release, cluster, options.Dir)
+}
+
+func (f clusterFixture) sasl(id int32) string { return f.address(4*devcluster.NodesMax + int(id)) }
+
+// attach adds the clients and the mirror's source to a cluster that has the fixture's options.
+func (f clusterFixture) attach(t *testing.T, release string, cluster *devcluster.Cluster, dir string) storedCluster {
+	binary, extended := binaryUnderTest(t), since(firstWithQueues, release)
+	c := storedCluster{Cluster: cluster, operator: operate(t, binary, cluster.Nodes[0]), dir: dir, sasl: f.sasl(1), extended: extended}
 	if extended {
 		c.source = installAt(t, binary, filepath.Join(dir, "source"))
 		c.source.Address, c.source.brokers = f.address(devcluster.Ports-2), f.address(devcluster.Ports-2) // the mirror records it
 	}
 	c.admin = kadm.NewClient(c.connect())
+	return c
+}
+
+// unpack lays out a cluster on the data of a release.
+func (f clusterFixture) unpack(t *testing.T, release string) storedCluster {
+	c := f.layOut(t, release)
+	extract(t, f.archive(release), c.dir)
 	return c
 }
 
@@ -248,12 +272,12 @@ func (f clusterFixture) record(t *testing.T) {
 	c.populateQueue()
 	c.populateMirror(c.source.operator)
 	c.populate(f.transactionTimeout)
-	writeBaseline(t, baseline(*record, f.name+".txt"), append(c.contents(), c.recordBackOff()...))
+	writeBaseline(t, f.listing(*record), append(c.contents(), c.recordBackOff()...))
 	c.expectCommitted("committed")
 	c.expectRoles(c.expectLevel(levels[*record], false))
 	must(t, f.end(c.Cluster))
 	c.source.Stop()
-	pack(t, baseline(*record, f.name+".tar.gz"), c.dir, "node-1", "node-2", "node-3", "node-101", "remote", "source")
+	pack(t, f.archive(*record), c.dir, "node-1", "node-2", "node-3", "node-101", "remote", "source")
 }
 
 // expectRoles checks that the dedicated controller is the only voter, and that each broker has replicas on both disks.
@@ -266,8 +290,7 @@ func (c storedCluster) expectRoles(status clusterstatus.Status) {
 }
 
 func (f clusterFixture) open(t *testing.T, release string) {
-	c, listing := f.layOut(t, release), baseline(release, f.name+".txt")
-	extract(t, baseline(release, f.name+".tar.gz"), c.dir)
+	c, listing := f.unpack(t, release), f.listing(release)
 	c.start() // without the mirror's source, so that nothing can be copied again
 	c.check(listing)
 	c.abortOpenTransaction()
@@ -283,12 +306,9 @@ func (f clusterFixture) open(t *testing.T, release string) {
 	if *record != "" {
 		return
 	}
-	c.expectLevel(levels[release], levels[release] < levelMax)
+	c.expectLevel(openedLevel(release), openedLevel(release) < levelMax)
 	if !exercised(release, f.name == "cluster-killed") {
 		return
-	}
-	if release == firstClustered {
-		expectRefusedController(t, c.binary, c.Nodes[0], "needs feature level 2 and the cluster is at 1")
 	}
 	c.finalize()
 	must(t, f.end(c.Cluster))

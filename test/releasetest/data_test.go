@@ -179,7 +179,7 @@ func (f standaloneFixture) open(t *testing.T) {
 		}
 		if *record == "" {
 			in.sendRejectedRequests()
-			in.expectLevel(max(levels[f.release], 1), false)
+			in.expectLevel(openedLevel(f.release), openedLevel(f.release) < levelMax)
 		}
 	}
 	in.client("appended\n", "produce orders -p 0")

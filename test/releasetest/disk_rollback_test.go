@@ -6,14 +6,9 @@ import (
 	"testing"
 )
 
-const oneDirectoryOnly = "this release knows only one directory; the test runs with the later ones"
-
 // A release moves logs without updating ringlog.locations, which the next upgrade finds outdated.
 func TestMovesBetweenDisksSurviveARollback(t *testing.T) {
 	forEachUpgrade(t, func(t *testing.T, u upgrade) {
-		if !since(firstWithQueues, u.release) {
-			t.Skip(oneDirectoryOnly)
-		}
 		dirs := twoDisks(t.TempDir())
 		before, after := installAt(t, u.old, dirs), installAt(t, u.current, dirs)
 		var written string

@@ -11,8 +11,8 @@
 // The transcripts of the native protocol are written, not recorded; that command checks them against the release.
 //
 // The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier
-// upgrades from the previous release, and the long tier from each one that has clusters. A test that needs what only
-// an older release does names that release, and so runs in the long tier.
+// upgrades from the previous release, and the long tier from each one since 0.8.0. The long tier also builds
+// f34a2d1f, to check that a node does not start among peers that are too old.
 //
 // The routes are those of the admin port, the console and the HTTP frontend. Each release's data was both stopped and
 // killed. The newer fixtures have two disks, an interrupted move, staged records, a queue, a mirror and a dedicated
@@ -21,9 +21,12 @@
 // cluster fixture of each release. The cluster fixtures need loopback ports 9700 to 9899.
 // From 6683c24f on, testdata/storewriter also writes directories with the release's engine/store.
 //
+// Fixtures below the floor of the feature levels also open with a dead member, as an old backup, after kills during the
+// raise, and in a rolling upgrade from 0.8.0. The quick tier uses one fixture for each case, and the long tier all.
+//
 // The rolling upgrade runs under load and ends with finalization; the long tier also rolls back and forward again.
 // Meanwhile the two versions call each other for transactions, queues, forwarded HTTP requests, the console, lag and
-// mirrors. The long tier also runs the tests that need the binary of 6d14751 (level 2) or 952a6aa (level 3).
+// mirrors.
 // A standalone broker is also killed under load, after which the release must serve every acknowledged record.
 //
 // The tests also type-check the module for macOS and arm64, and in the long tier for FreeBSD.

@@ -33,7 +33,6 @@ func mixedSettings(basePort int) []string {
 // topic, coordinates one name of every kind, and receives every request.
 type mixedCluster struct {
 	operator // uses this tree's command line
-	from     upgrade
 	basePort int
 	source   installation // of the mirrors
 	round    int
@@ -43,7 +42,7 @@ type mixedCluster struct {
 }
 
 func newMixedCluster(t *testing.T, from upgrade, basePort int) *mixedCluster {
-	return &mixedCluster{operator: operator{t: t, binary: from.current}, from: from, basePort: basePort, source: installAt(t, from.current, "")}
+	return &mixedCluster{operator: operator{t: t, binary: from.current}, basePort: basePort, source: installAt(t, from.current, "")}
 }
 
 // callPeers pairs the node with node 1.
@@ -245,26 +244,9 @@ func (m *mixedCluster) mirror() {
 // readPages expects figures from every broker on the pages that are about the whole cluster.
 func (m *mixedCluster) readPages() {
 	for _, node := range m.nodes {
-		for _, page := range []string{"overview", "latency", "topics", "queues", "transactions", "planner", "records?topic=archive",
+		for _, page := range []string{"overview", "latency", "topics", "queues", "transactions", "planner", "clients", "salvage", "records?topic=archive",
 			"record?topic=archive&partition=0&offset=0", fmt.Sprint("broker?node=", m.nodes[0].ID), fmt.Sprint("broker?node=", m.nodes[1].ID)} {
 			m.awaitBody(node.Admin + consoleAPI + page)
-		}
-		if since(firstAtLevel3, m.from.release) {
-			m.awaitBody(node.Admin + consoleAPI + "clients")
-			m.awaitBody(node.Admin + consoleAPI + "salvage")
-		} else if node.Argv[0] == m.binary {
-			await(m.t, "the brokers that list no clients", func(context.Context) error {
-				if _, body := m.request("GET", node.Admin+consoleAPI+"clients", ""); !strings.Contains(body, `"reason":"older release"`) {
-					return errors.New(body)
-				}
-				return nil
-			})
-			await(m.t, "the rejection of maintenance", func(context.Context) error {
-				if _, body := m.request("GET", node.Admin+consoleAPI+"rebalance", ""); !strings.Contains(body, "runs an older release") {
-					return errors.New(body)
-				}
-				return nil
-			})
 		}
 		m.awaitBody(node.Admin+"/v1/tier", `"archive"`)
 		m.through(node).awaitOutput("cluster status", true, "")

@@ -141,9 +141,9 @@ func (c pendingCluster) open() {
 	held.Kill()
 	c.run("", "cluster metadata discard --yes --data-dir "+held.DataDir)
 	must(t, held.Start(t.Context()))
-	c.expectLevel(levels[firstAtLevel3], levels[firstAtLevel3] < levelMax)
 	c.awaitOutput("consume orders --until end", true, "kept\n")
-	if *record == "" { // the release pauses these logins for minutes after a conflict
+	if *record == "" { // the release stays at its level, and pauses these logins for minutes after a conflict
+		c.expectLevel(levelFloor, true)
 		await(t, "a Kerberos login", c.logIn)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // Node 1 compares the logs.
 func TestLateReplicaAfterAPowerFailureNeedsNoOperator(t *testing.T) {
 	testenv.SoakOnly(t)
-	old, current := releasedBinary(t, lastAtLevel2), ringlogtest.Binary(t)
+	old, current := releasedBinary(t, previous), ringlogtest.Binary(t)
 	for name, binaries := range map[string][]string{
 		"old replica": {current, current, old},
 		"old elector": {old, current, current},
@@ -53,11 +53,8 @@ func TestLateReplicaAfterAPowerFailureNeedsNoOperator(t *testing.T) {
 			o.client("after\n", "produce orders")
 			must(t, late.Start(t.Context()))
 			must(t, cluster.AwaitInSync(t.Context()))
-			if o.awaitOutput("cluster status", true, "healthy"); !slices.Contains(binaries, old) {
-				o.awaitOutput("salvage list", true, "presumed-uncommitted")
-			} else if binaries[2] == current {
-				o.awaitOutput("cluster status --json", true, "salvage-accepted")
-			}
+			o.awaitOutput("cluster status", true, "healthy")
+			o.awaitOutput("salvage list", true, "presumed-uncommitted")
 			if got := strings.Fields(o.client("", "consume orders --until end")); !slices.Equal(got, []string{"connected", "before", "after"}) {
 				t.Errorf("records %q", got)
 			}

@@ -19,9 +19,7 @@ const (
 	firstClustered = "50a6603"
 	// firstWithQueues also adds the HTTP frontend, the console, mirrors, several disks, staging and dedicated controllers.
 	firstWithQueues = "6d14751"
-	// lastAtLevel2 is for tests that need a release without salvage, holds or metadata revisions.
-	lastAtLevel2 = firstWithQueues
-	// firstAtLevel3 is the first release that has them.
+	// firstAtLevel3 adds salvage, holds and metadata revisions.
 	firstAtLevel3 = "952a6aa"
 	// firstAtLevel4 stores retention in tier holds, and has larger staging files and mounted.files.
 	firstAtLevel4 = "2630857"
@@ -31,6 +29,8 @@ const (
 	firstWithStore = "6683c24f"
 	// firstAtLevel5 has dynamic key stores, and version 2 of the store's catalog.
 	firstAtLevel5 = "36ac7c71"
+	// oldestPeer is 0.8.0, the oldest release that can be in a cluster with this tree.
+	oldestPeer = firstAtLevel5
 	// previous is the release that clusters upgrade from, and whose Go API is kept.
 	previous = firstAtLevel5
 )
@@ -42,6 +42,9 @@ var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel
 var levels = map[string]int16{
 	firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4, firstWithStore: 4, firstAtLevel5: 5,
 }
+
+// openedLevel returns the feature level at which this tree serves a release's data.
+func openedLevel(release string) int16 { return max(levels[release], levelFloor) }
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 

@@ -24,17 +24,12 @@ func testStandaloneRollback(t *testing.T, u upgrade) {
 		in.commitTransaction("writer", &kgo.Record{Topic: "topic-0", Value: []byte(topic)})
 		written += topic + "\n"
 		in.awaitOutput("consume topic-0 --isolation read_committed --until end", true, written)
-		if since(firstWithQueues, u.release) {
-			in.useQueuesAndConsole(i)
-		}
+		in.useQueuesAndConsole(i)
 		current := operator{t: t, binary: u.current, brokers: in.Address}
 		if in.binary == u.current {
 			in.sendRejectedRequests()
 		}
-		current.expectLevel(u.level, false)
-		if i == 0 && u.release == firstClustered {
-			current.awaitOutput("cluster upgrade finalize", false, "node 1 runs an older version")
-		}
+		current.expectLevel(u.level, in.binary == u.current && u.raisesLevel())
 		in.Kill()
 	}
 	if !u.raisesLevel() {

@@ -21,7 +21,10 @@ import (
 	"ringlog/test/kit/testenv"
 )
 
-const levelMax = int16(meta.LevelMax)
+const (
+	levelFloor = int16(meta.LevelFloor)
+	levelMax   = int16(meta.LevelMax)
+)
 
 var small = []string{"ringlog.journal.bytes=4MiB", "transaction.state.log.num.partitions=3"}
 
@@ -35,7 +38,7 @@ type upgrade struct {
 // raisesLevel reports whether there is anything to finalize.
 func (u upgrade) raisesLevel() bool { return u.level < levelMax }
 
-// forEachUpgrade runs the test for each release that has clusters.
+// forEachUpgrade runs the test for each release that can be in a cluster with this tree.
 func forEachUpgrade(t *testing.T, test func(*testing.T, upgrade)) { upgradeUpTo(t, levelMax, test) }
 
 // forEachLowerLevel leaves out the releases that have this tree's feature level.
@@ -45,7 +48,7 @@ func forEachLowerLevel(t *testing.T, test func(*testing.T, upgrade)) {
 
 func upgradeUpTo(t *testing.T, level int16, test func(*testing.T, upgrade)) {
 	t.Parallel()
-	for _, release := range releases[slices.Index(releases, firstClustered):] {
+	for _, release := range releases[slices.Index(releases, oldestPeer):] {
 		if levels[release] > level {
 			break
 		}
@@ -115,12 +118,8 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 	dir, basePort := ringlogtest.KeptOnFailure(t), ringlogtest.ClusterPorts(t)
 	installed := filepath.Join(dir, "ringlog") // starts the nodes, and reads their files at the end
 	must(t, os.Symlink(old, installed))
-	settings := slices.Concat(small, tiering(filepath.Join(dir, "remote")))
-	var callPeers func(*drill.Run, *devcluster.Node)
-	if since(firstWithQueues, from.release) {
-		settings = append(settings, mixedSettings(basePort)...)
-		callPeers = newMixedCluster(t, from, basePort).callPeers
-	}
+	settings := slices.Concat(small, tiering(filepath.Join(dir, "remote")), mixedSettings(basePort))
+	peers := newMixedCluster(t, from, basePort)
 	options := drill.Options{Partitions: 3, Transactions: true, Interval: testenv.Volume(300*time.Millisecond, 100*time.Millisecond),
 		Log:     func(event string) { t.Log(event) },
 		Cluster: devcluster.Options{Binary: installed, Dir: dir, Nodes: 3, BasePort: basePort, Settings: settings}}
@@ -128,11 +127,7 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		for _, node := range r.Nodes {
 			node.Argv[0] = old
 		}
-		mixed := func(restarted *devcluster.Node) {
-			if callPeers != nil {
-				callPeers(r, restarted)
-			}
-		}
+		mixed := func(restarted *devcluster.Node) { peers.callPeers(r, restarted) }
 		u := &rollingUpgrade{Run: r, operator: operate(t, current, r.Nodes[0])}
 		// Retention by age pauses on a leader that is the only upgraded node. Retention by size continues.
 		u.client("", createArchive+" -c local.retention.bytes=0")
@@ -158,8 +153,14 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		}
 		return errors.Join(last.Start(t.Context()), r.AwaitWrites(), os.Remove(installed), os.Symlink(current, installed))
 	})
+	expectUnharmedLoad(t, report, err)
+}
+
+func expectUnharmedLoad(t *testing.T, report drill.Report, err error) {
+	t.Helper()
 	must(t, err)
-	if t.Logf("%+v", report); report.Violated() || report.Failed > 0 || report.Transactions == 0 {
+	t.Logf("%+v", report)
+	if report.Violated() || report.Failed > 0 || report.Transactions == 0 {
 		t.Error("a produce failed or a guarantee was broken")
 	}
 }
@@ -200,10 +201,7 @@ func testFinalization(t *testing.T, u upgrade) {
 	learner.Argv = append(learner.Argv, "--set", "process.roles=broker")
 	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
 	must(t, learner.Start(t.Context()))
-	if u.release == firstClustered {
-		expectRefusedController(t, current, voter, "node 3 at "+voter.Peer+" runs a release without dedicated controllers")
-	}
-	o := operate(t, current, voter) // the command has to find a node that knows the request
+	o := operate(t, current, voter)
 	if status := o.expectLevel(u.level, true); status.Brokers[0].SupportedLevel != levelMax || status.Brokers[0].Version == "" || status.Brokers[3].SupportedLevel != u.level || status.Brokers[3].Quorum != "observer" {
 		t.Errorf("node 1: %+v, node 4: %+v", status.Brokers[0], status.Brokers[3])
 	}
@@ -247,15 +245,6 @@ func testFinalization(t *testing.T, u upgrade) {
 	}
 }
 
-func expectRefusedController(t *testing.T, current string, through *devcluster.Node, want string) {
-	t.Helper()
-	_, err := attempt(t, "", current, "serve", "--node-id", "9", "--data-dir", t.TempDir(), "--admin-addr", "off", "--peer-addr", "127.0.0.1:0",
-		"--peers", through.Peer, "--set", "process.roles=controller")
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("a controller joins through node %d: %v, want %q", through.ID, err, want)
-	}
-}
-
 func TestReleaseRefusesANewControllersDirectory(t *testing.T) {
 	forEachLowerLevel(t, testControllersDirectory)
 }
@@ -267,11 +256,7 @@ func testControllersDirectory(t *testing.T, u upgrade) {
 	controller := cluster.Controllers[0]
 	must(t, controller.Start(t.Context()))
 	controller.Kill()
-	arguments := controller.Argv[1:]
-	if u.release == firstClustered { // it rejects the last flag, process.roles
-		arguments = append(arguments[:len(arguments)-2], "--kafka-addr", "127.0.0.1:0")
-	}
-	u.expectRefusedDirectory(t, arguments, controller.DataDir)
+	u.expectRefusedDirectory(t, controller.Argv[1:], controller.DataDir)
 }
 
 func (u upgrade) expectRefusedDirectory(t *testing.T, arguments []string, dir string) {
@@ -319,9 +304,7 @@ func TestNewNodesBesideAnOldFounderRollBack(t *testing.T) { forEachUpgrade(t, te
 func testOldFounder(t *testing.T, u upgrade) {
 	cluster := layOut(t, u.old, u.current, u.current, u.current)
 	founder, joiner := cluster.Nodes[1], cluster.Nodes[3]
-	if since(firstWithQueues, u.release) {
-		joiner.Argv = append(joiner.Argv, "--data-dir", twoDisks(joiner.DataDir))
-	}
+	joiner.Argv = append(joiner.Argv, "--data-dir", twoDisks(joiner.DataDir))
 	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
 	must(t, joiner.Start(t.Context()))
 	o := operate(t, u.current, cluster.Nodes[0])
@@ -342,14 +325,30 @@ func TestNewInstallationsNeedNoFinalization(t *testing.T) {
 	standalone.expectLevel(levelMax, false)
 }
 
-// A cluster of one does not raise its level by itself, unlike a standalone broker.
+func TestStandaloneBrokerShowsPendingFinalization(t *testing.T) {
+	t.Parallel()
+	in := installAt(t, ringlogtest.Binary(t), "")
+	extract(t, baseline(firstClustered, "stopped.tar.gz"), in.DataDirectory)
+	in.Restart()
+	in.awaitOutput("cluster status --json", true, `"upgrade-pending"`)
+	in.expectLevel(levelFloor, true)
+	in.finalize()
+	in.expectLevel(levelMax, false)
+	awaitCommand(t, "the end of the warning", func() error {
+		if status := in.client("", "cluster status --json"); strings.Contains(status, "upgrade-pending") {
+			return errors.New(status)
+		}
+		return nil
+	})
+}
+
 func TestClusterOfOneShowsPendingFinalization(t *testing.T) {
 	t.Parallel()
 	cluster := layOut(t, ringlogtest.Binary(t))
 	extract(t, baseline(firstClustered, "stopped.tar.gz"), cluster.Nodes[0].DataDir)
 	must(t, cluster.Start(t.Context()))
 	o := operate(t, ringlogtest.Binary(t), cluster.Nodes[0])
-	o.expectLevel(1, true)
+	o.expectLevel(levelFloor, true)
 	o.finalize()
 	o.expectLevel(levelMax, false)
 }
