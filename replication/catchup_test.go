@@ -73,7 +73,9 @@ func TestAbsentReplicaDoesNotReviveDeletedKeys(t *testing.T) {
 	}
 	r.start(3)
 	r.converge()
-	churn()
+	for range 3 { // the leader first records how far all have compacted
+		churn()
+	}
 	for _, h := range r.hosts[1:] {
 		if got := r.records(h); got[0] != "kept=1" || slices.Contains(got, "deleted=") || h.node.metrics.Truncations > 0 {
 			t.Errorf("broker %d has %.12q, %+v", h.id, got, h.node.metrics)

@@ -11,8 +11,8 @@ import (
 )
 
 // newTombstoneRig deletes a key and lets its tombstone expire. restore gives broker 2 or 3 its disk from before the deletion.
-func newTombstoneRig(t *testing.T, level meta.FeatureLevel) (r restoreRig, restore func(id int32)) {
-	r = withElectors(newRig(t, engine.LogConfig{Compact: true, SegmentBytes: 4096, DirtyRatioMin: 0.01, TombstoneMillis: 1}, nil), level)
+func newTombstoneRig(t *testing.T) (r restoreRig, restore func(id int32)) {
+	r = withElectors(newRig(t, engine.LogConfig{Compact: true, SegmentBytes: 4096, DirtyRatioMin: 0.01, TombstoneMillis: 1}, nil), meta.LevelMax)
 	r.produce(plain("deleted", "old"))
 	r.produce(plain("kept", "1"))
 	r.converge()
@@ -44,20 +44,18 @@ func (r restoreRig) expectNoDeletedKey() {
 }
 
 func TestRestoredReplicaDoesNotReviveDeletedKeys(t *testing.T) {
-	for level, stopped := range map[meta.FeatureLevel][]int32{meta.LevelRecovery: {3}, meta.LevelMax: {1, 2, 3}} {
-		r, restore := newTombstoneRig(t, level)
-		r.cut(stopped...)
-		restore(3)
-		r.startUntil(allInSync, stopped...)
-		r.expectNoDeletedKey()
-		if repairs := r.hosts[3].node.metrics.Repairs; repairs != 1 {
-			t.Errorf("level %d: %d repairs", level, repairs)
-		}
+	r, restore := newTombstoneRig(t)
+	r.cut(1, 2, 3)
+	restore(3)
+	r.startUntil(allInSync, 1, 2, 3)
+	r.expectNoDeletedKey()
+	if repairs := r.hosts[3].node.metrics.Repairs; repairs != 1 {
+		t.Errorf("%d repairs", repairs)
 	}
 }
 
 func TestReplicaThatWasOnlyAbsentIsNotRefilled(t *testing.T) {
-	r, _ := newTombstoneRig(t, meta.LevelMax)
+	r, _ := newTombstoneRig(t)
 	r.cut(3)
 	r.churn()
 	if r.startUntil(allInSync, 3); r.hosts[3].node.metrics.Repairs != 0 {
@@ -66,7 +64,7 @@ func TestReplicaThatWasOnlyAbsentIsNotRefilled(t *testing.T) {
 }
 
 func TestTombstonesStayUntilTheirOffsetIsRecorded(t *testing.T) {
-	r, _ := newTombstoneRig(t, meta.LevelMax)
+	r, _ := newTombstoneRig(t)
 	r.leader().node.team.compactions.sending.Store(true) // as if the quorum did not respond
 	r.produce(plain("deleted", ""))
 	if r.churn(); !slices.Contains(r.records(r.leader()), "deleted=") {
@@ -78,7 +76,7 @@ func TestTombstonesStayUntilTheirOffsetIsRecorded(t *testing.T) {
 }
 
 func TestCompactedOffsetFallsOnceLostOffsetsAreReused(t *testing.T) {
-	r, restore := newTombstoneRig(t, meta.LevelMax)
+	r, restore := newTombstoneRig(t)
 	before := r.partition().Compacted
 	r.cut(1, 2, 3)
 	restore(2)
@@ -132,7 +130,7 @@ func TestCompactedOffsetsOfManyPartitionsShareCommands(t *testing.T) {
 }
 
 func TestRestoredMetadataAndReplicasDoNotReviveDeletedKeys(t *testing.T) {
-	r, restore := newTombstoneRig(t, meta.LevelMax)
+	r, restore := newTombstoneRig(t)
 	r.cut(2, 3, 1)
 	restore(2)
 	restore(3)
@@ -144,7 +142,7 @@ func TestRestoredMetadataAndReplicasDoNotReviveDeletedKeys(t *testing.T) {
 }
 
 func TestFirstUpdateOfAFeedPermitsNoRemoval(t *testing.T) {
-	r, _ := newTombstoneRig(t, meta.LevelMax)
+	r, _ := newTombstoneRig(t)
 	f := r.hosts[2].node.partitions[0].follower
 	f.accepted = false
 	for _, want := range []int64{0, 1} {
@@ -157,7 +155,7 @@ func TestFirstUpdateOfAFeedPermitsNoRemoval(t *testing.T) {
 }
 
 func TestCompactedOffsetWaitsForARefill(t *testing.T) {
-	r, _ := newTombstoneRig(t, meta.LevelMax)
+	r, _ := newTombstoneRig(t)
 	recorded := r.partition().Compacted
 	l := r.leader().node.partitions[0].leader
 	l.p.state.Cleaned += 5

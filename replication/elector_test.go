@@ -26,7 +26,7 @@ func TestElectionComparesLogs(t *testing.T) {
 	const wait = 0
 	for name, c := range map[string]struct {
 		elr, down, replaced, original []int32
-		uncleanEpoch                  int32
+		reviews                       []meta.Review
 		logs                          []*LogSummary
 		want, overdue                 int32
 		stale                         []int32
@@ -49,9 +49,9 @@ func TestElectionComparesLogs(t *testing.T) {
 			logs: []*LogSummary{summaryOf(1, 4, 6, 0, 0), summaryOf(2, 4, 7, 0, 0).knowing(0), summaryOf(3, 5, 9, 0, 0, 1, 5)}, want: 2, overdue: 2},
 		"committed records over a newer uncommitted epoch": {elr: []int32{1, 2}, down: []int32{3},
 			logs: []*LogSummary{summaryOf(1, 5, 6, 0, 0, 7, 5), summaryOf(2, 9, 9, 0, 0)}, want: 2, overdue: 2, stale: []int32{1}},
-		"not a longer log with deleted records": {elr: []int32{1, 3}, down: []int32{3},
-			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0).from(3), summaryOf(2, 5, 9, 0, 0)}, want: 1, overdue: 1},
-		"not what an unclean election gave up": {elr: []int32{1}, down: []int32{3}, uncleanEpoch: 2,
+		"a longer log, even with deleted records": {elr: []int32{1, 3}, down: []int32{3},
+			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0).from(3), summaryOf(2, 5, 9, 0, 0)}, want: 2, overdue: 2},
+		"not what an unclean election gave up": {elr: []int32{1}, down: []int32{3}, reviews: []meta.Review{{Broker: 2, Since: 2, Accepted: true}},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 9, 9, 0, 0)}, want: 1, overdue: 1},
 		"never without an eligible log": {elr: []int32{3}, down: []int32{3},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 9, 9, 0, 0)}, want: wait, overdue: wait},
@@ -69,7 +69,8 @@ func TestElectionComparesLogs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := &rig{T: t, image: meta.NewImage()}
 			r.commit(meta.FormatCluster{ClusterID: "c"})
-			p := &meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2, 3}, ELR: c.elr, UncleanEpoch: c.uncleanEpoch}
+			r.commit(meta.RaiseLevel{Level: meta.LevelFloor})
+			p := &meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2, 3}, ELR: c.elr, Reviews: c.reviews}
 			if c.original != nil {
 				p.Original, p.Target = c.original, p.Replicas
 			}
@@ -101,7 +102,7 @@ type restoreRig struct {
 const restoreSession = time.Second
 
 func newRestoreRig(t *testing.T) restoreRig {
-	return withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelRecovery)
+	return withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
 }
 
 func withElectors(base *rig, level meta.FeatureLevel) restoreRig {
@@ -183,24 +184,6 @@ func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
 	}
 }
 
-func TestConflictingCommittedRecordsNeedAnUncleanElection(t *testing.T) {
-	r := newRestoreRig(t)
-	r.loseAllAndRestore(true, 1, 2)
-	r.start(1)
-	r.start(2)
-	r.electUntil("two replicas", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
-	r.produce(plain("c", "3"))
-	r.start(3)
-	end, epoch := r.now+10*time.Second, r.partition().LeaderEpoch
-	r.electUntil("ten seconds", func(*meta.Partition) bool { return r.now > end })
-	if p := r.partition(); !slices.Equal(p.Disputes, []meta.Dispute{{Broker: 3, From: 1, To: 2}}) || p.LeaderEpoch != epoch ||
-		!slices.Equal(r.records(r.hosts[3]), []string{"a=1", "b=2"}) {
-		t.Fatalf("%+v; broker 3 has %q", *p, r.records(r.hosts[3]))
-	}
-	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: r.partition().Leader, Unclean: true}}})
-	r.expect("a=1", "c=3")
-}
-
 func TestSurveyOmitsLogsThatAreNotAtRest(t *testing.T) {
 	r := newRestoreRig(t)
 	r.produce(plain("a", "1"))
@@ -224,10 +207,9 @@ func TestCommittedRecordsBeatWritesToALoneStaleLeader(t *testing.T) {
 	r.electUntil("a leader", hasLeader)
 	r.pass(100 * time.Millisecond)
 	r.check(r.result(r.hosts[2].submit(engine.Append{Batch: plain("acks", "1"), LeaderOnly: true})))
-	r.startUntil(func(p *meta.Partition) bool { return twoInSync(p) && p.Disputed() }, 1, 3) // the write cannot be set aside yet
-	if got := r.records(r.leader()); !slices.Equal(got, []string{"a=1", "b=2"}) {
-		t.Fatalf("%q", got)
-	}
+	r.startUntil(allInSync, 1, 3)
+	r.expect("a=1", "b=2")
+	r.expectSalvage("2: acks=1")
 }
 
 // The snapshot has a tail that was truncated later, and no high watermark covers what replaced it.
@@ -287,21 +269,19 @@ func TestOldUncleanElectionDoesNotExcuseAStaleReplica(t *testing.T) {
 	r.cut(1, 2, 3)
 	r.start(1)
 	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 1, Unclean: true}}})
-	r.start(2)
-	r.start(3)
+	r.startUntil(allInSync, 2, 3)
 	r.converge()
 	r.cut(1, 2, 3)
 	r.hosts[2].disk = snapshot
 	r.start(1)
 	r.start(2)
 	r.electUntil("two replicas", twoInSync)
-	r.start(3)
+	r.startUntil(allInSync, 3)
 	r.expect("a=1", "b=2")
 }
 
 func TestLocalStartOfATieredLogDoesNotDecide(t *testing.T) {
 	r := newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"})
-	r.commit(meta.RaiseLevel{Level: meta.LevelRecovery})
 	r.commit(meta.ChangeRemoteLog{LeaderEpoch: r.partition().LeaderEpoch, Log: meta.RemoteLog{Topic: r.topic().ID, Version: 1, End: 100}})
 	r.cut(1, 2, 3)
 	r.start(1)
@@ -314,19 +294,5 @@ func TestLocalStartOfATieredLogDoesNotDecide(t *testing.T) {
 	}
 	if verdicts := elector.Decide(r.now+restoreSession, r.image, items, summaries).Verdicts; len(verdicts) != 1 || verdicts[0].Broker != 1 {
 		t.Errorf("%+v", verdicts)
-	}
-}
-
-func TestFinalizationSettlesAnOldUncleanElection(t *testing.T) {
-	r := newRig(t, engine.LogConfig{}, nil)
-	r.cut(1, 2, 3)
-	r.start(1)
-	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 1, Unclean: true}}})
-	r.start(2)
-	r.start(3)
-	r.converge()
-	before := r.partition().Overrules(0)
-	if r.commit(meta.RaiseLevel{Level: meta.LevelRecovery}); !before || r.partition().Overrules(0) {
-		t.Errorf("overrules before finalization: %t; %+v", before, *r.partition())
 	}
 }

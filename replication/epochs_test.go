@@ -16,34 +16,30 @@ func (r *rig) elect(id int32) {
 
 // KIP-101: a follower restarts before it learns the high watermark, and then leads.
 func TestRestartedFollowerKeepsRecordsAboveItsHighWatermark(t *testing.T) {
-	r := newRig(t, engine.LogConfig{}, nil)
+	r := newRestoreRig(t)
 	r.cut(3)
 	r.produce(plain("a", "1"))
 	r.cut(2, 1)
-	r.start(2)
+	r.startUntil(hasLeader, 2)
 	if r.pass(time.Second); r.partition().Leader != 2 || r.leader().log.State().HighWatermark != 0 {
 		t.Fatalf("broker 2 must lead with a stale high watermark: %+v", r.partition())
 	}
-	r.start(3)
-	r.start(1)
+	r.startUntil(allInSync, 3, 1)
 	r.expect("a=1")
 }
 
 // KIP-279: two replicas lead in turn without hearing of each other, so neither has the other's epochs.
 func TestInterleavedEpochsConverge(t *testing.T) {
-	r := newRig(t, engine.LogConfig{}, nil)
+	r := newRestoreRig(t)
 	r.produce(plain("a", "0"))
 	r.cut(3, 2, 1)
 	for turn, value := range []string{"1", "2", "3", "4"} {
 		h := r.hosts[1+turn%2]
-		r.start(h.id)
-		r.pass(200 * time.Millisecond)
+		r.startUntil(hasLeader, h.id)
 		r.check(r.result(h.submit(engine.Append{Batch: plain("a", value), LeaderOnly: true})))
 		r.cut(h.id)
 	}
-	for _, id := range []int32{2, 1, 3} {
-		r.start(id)
-	}
+	r.startUntil(allInSync, 2, 1, 3)
 	r.expect("a=0", "a=2", "a=4")
 }
 
@@ -98,7 +94,7 @@ func TestRelaxedReplicaDoesNotLeadAfterPowerLoss(t *testing.T) {
 }
 
 func TestRelaxedReplicasAgreeAfterAllLosePower(t *testing.T) {
-	r := newRig(t, engine.LogConfig{FlushMessages: 1 << 20, FlushMillis: 1 << 20}, nil)
+	r := withElectors(newRig(t, engine.LogConfig{FlushMessages: 1 << 20, FlushMillis: 1 << 20}, nil), meta.LevelMax)
 	for round := range int32(6) {
 		for range 10 {
 			r.produce(plain("a", strconv.Itoa(int(round))))
@@ -107,12 +103,13 @@ func TestRelaxedReplicasAgreeAfterAllLosePower(t *testing.T) {
 		for n := range int32(3) {
 			r.start(1 + (round+n)%3)
 		}
+		r.startUntil(allInSync)
 		r.converge()
 	}
 }
 
 func TestUncleanLeaderContinuesAtTheRemoteEnd(t *testing.T) {
-	r := newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"})
+	r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"}), meta.LevelMax)
 	r.cut(3)
 	for _, value := range []string{"remote", "remote", "lost"} {
 		r.produce(plain("a", value))
@@ -121,8 +118,7 @@ func TestUncleanLeaderContinuesAtTheRemoteEnd(t *testing.T) {
 	r.cut(1, 2)
 	r.start(3)
 	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 3, Unclean: true}}})
-	r.start(1)
-	r.start(2)
+	r.startUntil(allInSync, 1, 2)
 	r.converge()
 	if offset := r.produce(plain("a", "new")); offset != 2 {
 		t.Fatalf("the next offset is %d", offset)

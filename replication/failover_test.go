@@ -153,13 +153,13 @@ func TestOldDuplicateWaitsForTheHighWatermark(t *testing.T) {
 }
 
 func TestLoneReplicaServesWhatWasCommitted(t *testing.T) {
-	r := newRig(t, engine.LogConfig{}, nil)
+	r := newRestoreRig(t)
 	r.produce(plain("a", "1"))
 	r.pass(6 * time.Second) // a checkpoint
 	r.cut(2, 3)
 	r.check(r.result(r.leader().submit(engine.Append{Batch: plain("a", "2"), LeaderOnly: true})))
 	r.cut(1)
-	r.start(1)
+	r.startUntil(hasLeader, 1)
 	r.pass(time.Second)
 	if got := r.records(r.leader()); !slices.Equal(got, []string{"a=1"}) {
 		t.Fatalf("records %q", got)
@@ -170,7 +170,7 @@ func TestLoneReplicaServesWhatWasCommitted(t *testing.T) {
 
 func TestUncleanElectionRewindsBelowTheLogStart(t *testing.T) {
 	for _, segmentBytes := range []int64{0, 4096} {
-		r := newRig(t, engine.LogConfig{SegmentBytes: segmentBytes}, nil)
+		r := withElectors(newRig(t, engine.LogConfig{SegmentBytes: segmentBytes}, nil), meta.LevelMax)
 		r.cut(3)
 		for range 4 {
 			r.produce(plain("lost", strings.Repeat("x", 3000)))
@@ -180,8 +180,7 @@ func TestUncleanElectionRewindsBelowTheLogStart(t *testing.T) {
 		r.cut(1, 2)
 		r.start(3)
 		r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 3, Unclean: true}}})
-		r.start(1)
-		r.start(2)
+		r.startUntil(allInSync, 1, 2)
 		r.converge()
 		r.produce(plain("a", "1"))
 		r.expect("a=1")
@@ -191,7 +190,8 @@ func TestUncleanElectionRewindsBelowTheLogStart(t *testing.T) {
 func TestRandomFaultsLoseNothing(t *testing.T) {
 	for seed := range uint64(testenv.Volume(4, 300)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			r, random := newRig(t, engine.LogConfig{SegmentBytes: 64 << 10}, nil), rand.New(rand.NewPCG(seed, 1))
+			r := withElectors(newRig(t, engine.LogConfig{SegmentBytes: 64 << 10}, nil), meta.LevelMax)
+			random := rand.New(rand.NewPCG(seed, 1))
 			var all []*produced
 			for range 3000 {
 				switch h, draw := r.hosts[1+random.IntN(3)], random.IntN(200); {
@@ -207,6 +207,7 @@ func TestRandomFaultsLoseNothing(t *testing.T) {
 				case draw > 100:
 					all = append(all, h.submit(engine.Append{Batch: plain(fmt.Sprint(len(all)), strings.Repeat("x", random.IntN(3000)))}))
 				}
+				r.survey()
 				r.turn()
 			}
 			for _, h := range r.hosts[1:] {
@@ -215,6 +216,7 @@ func TestRandomFaultsLoseNothing(t *testing.T) {
 				}
 			}
 			r.pass(time.Second)
+			r.startUntil(allInSync)
 			r.converge()
 			records := r.records(r.leader())
 			for i, p := range all {

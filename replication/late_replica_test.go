@@ -29,13 +29,11 @@ func (r restoreRig) commitOverATail() {
 }
 
 func TestLateTailThatTwoPeersLackRaisesNoAlarm(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
-		r.commitOverATail()
-		r.startUntil(allInSync, 1)
-		r.expect("a=1", "c=3")
-		r.expectSalvage("1: never=acknowledged accepted as uncommitted")
-	}
+	r := withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
+	r.commitOverATail()
+	r.startUntil(allInSync, 1)
+	r.expect("a=1", "c=3")
+	r.expectSalvage("1: never=acknowledged accepted as uncommitted")
 }
 
 func TestWritesToALoneLeaderRaiseNoAlarm(t *testing.T) {
@@ -79,51 +77,6 @@ func TestFollowerOfALoneLeaderMayHaveCommitted(t *testing.T) {
 	r.produce(plain("c", "3"))
 	r.startUntil(allInSync, 2)
 	r.expectSalvage("2: b=2")
-}
-
-// Two restored replicas vouch against the acknowledged record b, which the checkpoint of the third does not cover.
-func TestUncheckpointedRecordsAreKeptBeforeTheFinalization(t *testing.T) {
-	dismissed := func(p *meta.Partition) bool { return len(p.Uncompared) == 0 }
-	for name, meanwhile := range map[string]func(restoreRig){
-		"at once": func(restoreRig) {},
-		"after a restart": func(r restoreRig) {
-			r.electUntil("the verdict", dismissed)
-			r.cut(3)
-			r.start(3)
-		},
-		"once there is room": func(r restoreRig) {
-			r.hosts[3].noRoom = true
-			late := r.now + 4*insistAfter
-			r.electUntil("several attempts", func(*meta.Partition) bool { return r.now > late })
-			if r.hosts[3].noRoom = false; !r.partition().Disputed() {
-				r.Fatalf("%+v", *r.partition())
-			}
-		},
-		"after the verdict of an older release": func(r restoreRig) {
-			r.until("the request", func() bool { return len(r.partition().Disputes) > 0 })
-			r.commit(meta.ApplySurvey{Verdicts: []meta.Verdict{{
-				Topic: r.topic().ID, PartitionEpoch: r.partition().PartitionEpoch, Op: meta.VerdictDismiss, Broker: 3, BrokerEpoch: r.epochOf(3),
-			}}})
-		},
-		"and the dispute ends before the replica is in sync": func(r restoreRig) {
-			r.electUntil("the verdict", dismissed)
-			r.electUntil("the end of the dispute", func(p *meta.Partition) bool { return !p.Disputed() })
-			if allInSync(r.partition()) {
-				r.Fatal("the partition was disputed while the replica caught up")
-			}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newRestoreRig(t)
-			r.storeImage(3)
-			r.commitOverALostRecord(false)
-			r.start(3)
-			meanwhile(r)
-			r.startUntil(allInSync)
-			r.expect("a=1", "c=3")
-			r.expectSalvage("3: b=2 accepted as uncommitted")
-		})
-	}
 }
 
 func TestRecordsThatARestoreBringsBackAreSetAsideAgain(t *testing.T) {
@@ -191,18 +144,6 @@ func TestCheckpointOutweighsTwoRestoredPeers(t *testing.T) {
 	r.expectSalvage("3: b=2")
 }
 
-func TestOlderReleaseIsDismissedAsByItsOwnElector(t *testing.T) {
-	r := newRestoreRig(t)
-	p := &meta.Partition{Leader: 1, Uncompared: []int32{2}, Disputes: []meta.Dispute{{Broker: 2, From: 5, To: 5}}}
-	for _, insists := range []bool{false, true} {
-		late := summaryOf(2, 5, 7, 0, 0)
-		late.Insists = insists
-		if v, decided := (comparison{r.image, p, []*LogSummary{summaryOf(1, 9, 9, 0, 0, 200, 5), late}}).judgeDisputes(); decided == insists {
-			t.Errorf("insists %t: %+v", insists, v)
-		}
-	}
-}
-
 func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
 	for _, diverges := range []bool{false, true} {
 		r := withElectors(newRig(t, engine.LogConfig{SegmentBytes: 4096}, nil), meta.LevelMax)
@@ -230,15 +171,13 @@ func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
 
 func TestLeaderThatSkipsToTheRemoteEndKeepsWhatMayDiffer(t *testing.T) {
 	for name, c := range map[string]struct {
-		level meta.FeatureLevel
 		stale []int32
 		want  []string
 	}{
-		"a prefix":        {meta.LevelMax, nil, nil},
-		"other records":   {meta.LevelMax, []int32{1, 2}, []string{"b=2 accepted"}},
-		"without reviews": {meta.LevelRecovery, []int32{1, 2}, []string{"a=1 accepted", "b=2 accepted"}},
+		"a prefix":      {nil, nil},
+		"other records": {[]int32{1, 2}, []string{"b=2 accepted"}},
 	} {
-		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"}), c.level)
+		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"}), meta.LevelMax)
 		r.loseAllAndRestore(true, c.stale...)
 		r.startUntil(twoInSync, 1, 2)
 		r.produce(plain("c", "3", "d", "4"))

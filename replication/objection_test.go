@@ -11,8 +11,8 @@ import (
 
 // newObjectionRig returns a rig in which the disk of the leader hangs. Broker 2 is eligible and down, and its disk is a
 // snapshot that lacks the committed record a=2.
-func newObjectionRig(t *testing.T, level meta.FeatureLevel) restoreRig {
-	r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
+func newObjectionRig(t *testing.T) restoreRig {
+	r := withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
 	r.produce(plain("a", "1"))
 	snapshot := r.hosts[2].disk.Crash(1)
 	r.produce(plain("a", "2"))
@@ -21,7 +21,7 @@ func newObjectionRig(t *testing.T, level meta.FeatureLevel) restoreRig {
 	return r
 }
 
-// listOffline lists the log of a broker as offline, as the failure of a whole disk does at any level.
+// listOffline lists the log of a broker as offline, as the failure of a whole disk does.
 func (r restoreRig) listOffline(id int32) {
 	r.pass(2 * sweepInterval)
 	log, _ := r.partition().Log(id)
@@ -36,17 +36,8 @@ func (r restoreRig) expectRecovery() {
 	r.expectPrefix("a=1", "a=2")
 }
 
-// An elector of the previous level ignores what a failed log reports.
-func TestFailedLeaderStaysWhileAnOlderElectorMayRun(t *testing.T) {
-	r := newObjectionRig(t, meta.LevelRecovery)
-	r.start(2)
-	r.listWithdrawnFor(2 * drainWait)
-	r.expectLeader(1, 1)
-	r.expectRecovery()
-}
-
 func TestElectionWaitsForASilentFailedLeader(t *testing.T) {
-	r := newObjectionRig(t, meta.LevelMax)
+	r := newObjectionRig(t)
 	r.start(2)
 	r.pass(2 * sweepInterval)
 	r.hosts[1].isolated = true // it does not learn of the epoch that is surveyed
@@ -60,7 +51,7 @@ func TestElectionWaitsForASilentFailedLeader(t *testing.T) {
 }
 
 func TestObjectionOutlastsTheFailedLeader(t *testing.T) {
-	r := newObjectionRig(t, meta.LevelMax)
+	r := newObjectionRig(t)
 	r.start(2)
 	r.listWithdrawnFor(2 * restoreSession)
 	r.cut(1)
@@ -82,6 +73,8 @@ func TestFailedLeaderMayRestart(t *testing.T) {
 	r.produce(plain("a", "2"))
 	r.cut(1, 2)
 	r.hosts[3].health.Stalled, r.hosts[2].disk = true, snapshot
+	r.pass(2 * sweepInterval)
+	r.hosts[3].isolated = true // an objection would end the eligibility of broker 2
 	r.listOffline(3)
 	r.start(2)
 	r.listWithdrawnFor(restoreSession)
@@ -102,7 +95,7 @@ func TestFailedLeaderMayRestart(t *testing.T) {
 
 // The recovery of a disk closes its logs first.
 func TestClosedLogStillObjects(t *testing.T) {
-	r := newObjectionRig(t, meta.LevelMax)
+	r := newObjectionRig(t)
 	r.listOffline(1)
 	r.start(2)
 	r.failToOpen(r.hosts[1], engine.ErrDiskOffline)
@@ -146,7 +139,7 @@ func TestOnlyRefutedReplicasAreExcluded(t *testing.T) {
 
 // A recovered log is listed for another moment, and its checkpoint does not show what is committed.
 func TestElectionWaitsForARecoveredLog(t *testing.T) {
-	r := newObjectionRig(t, meta.LevelMax)
+	r := newObjectionRig(t)
 	r.cut(1)
 	r.hosts[1].health = DiskHealth{}
 	r.start(1)

@@ -279,13 +279,6 @@ func TestSlowLeaderWaitsUntilItsShardYields(t *testing.T) {
 	r.expectNoLoss()
 }
 
-func TestSlowLeaderStaysBelowTheFeatureLevel(t *testing.T) {
-	r := &paceRig{rig: newStallRig(t, nil)}
-	r.setLatency(slowLatency, 1)
-	r.load(verdictTime)
-	r.expectLeader(1, 1, 2, 3)
-}
-
 func TestOverloadIsForgottenOnlyIfTheBacklogClearsQuickly(t *testing.T) {
 	const backlog = 4 * time.Second
 	for drain, remembered := range map[time.Duration]bool{backlog / 2: false, backlog / 20: true} {

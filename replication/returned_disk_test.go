@@ -10,72 +10,53 @@ import (
 
 // The elector surveys all replicas for the sake of any one, and decides nothing without the leader's response.
 func TestSurveyWithoutAVerdictDoesNotReleaseAReturnedDisk(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), level)
-		disk := r.hosts[3].disk
-		r.loseAllAndRestore(false, 1, 2, 3)
-		r.startUntil(allInSync, 1, 2, 3)
-		r.cut(3)
-		r.hosts[3].disk = disk.Crash(1)
-		r.start(3)
-		surveyed := func() bool { return len(r.surveyOf(3, r.partition().LeaderEpoch)) > 0 }
-		r.until("a survey before the request", surveyed)
-		r.until("the request", func() bool { return len(r.partition().Disputes) > 0 || allInSync(r.partition()) })
-		r.until("a survey after the request", surveyed)
-		r.pass(2 * time.Second)
-		r.startUntil(allInSync)
-		r.expect("a=1", "b=2")
-		r.expectSalvage()
-	}
+	r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), meta.LevelMax)
+	disk := r.hosts[3].disk
+	r.loseAllAndRestore(false, 1, 2, 3)
+	r.startUntil(allInSync, 1, 2, 3)
+	r.cut(3)
+	r.hosts[3].disk = disk.Crash(1)
+	r.start(3)
+	surveyed := func() bool { return len(r.surveyOf(3, r.partition().LeaderEpoch)) > 0 }
+	r.until("a survey before the request", surveyed)
+	r.until("the request", func() bool { return len(r.partition().Disputes) > 0 || allInSync(r.partition()) })
+	r.until("a survey after the request", surveyed)
+	r.pass(2 * time.Second)
+	r.startUntil(allInSync)
+	r.expect("a=1", "b=2")
+	r.expectSalvage()
 }
 
 // The election has seen the tail of broker 1.
 func TestKnownLogIsTruncatedWithoutAnotherComparison(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
-		r.produce(plain("a", "1"))
-		r.appendUncommitted()
-		r.storeImage(1)
-		r.cut(1)
-		r.produce(plain("b", "2"))
-		r.pass(12 * time.Second) // a checkpoint
-		r.cut(2, 3)
-		r.start(1)
-		r.start(2)
-		r.start(3)
-		r.electUntil("a leader", hasLeader)
-		r.until("all in sync without an elector", func() bool { return allInSync(r.partition()) })
-		r.expect("a=1", "b=2")
-		r.expectSalvage()
-	}
+	r := withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
+	r.produce(plain("a", "1"))
+	r.appendUncommitted()
+	r.storeImage(1)
+	r.cut(1)
+	r.produce(plain("b", "2"))
+	r.pass(12 * time.Second) // a checkpoint
+	r.cut(2, 3)
+	r.start(1)
+	r.start(2)
+	r.start(3)
+	r.electUntil("a leader", hasLeader)
+	r.until("all in sync without an elector", func() bool { return allInSync(r.partition()) })
+	r.expect("a=1", "b=2")
+	r.expectSalvage()
 }
 
 func TestReturnedDiskWithAnotherCommittedHistoryGoesToSalvage(t *testing.T) {
-	for level, want := range map[meta.FeatureLevel]string{meta.LevelRecovery: "3: b=2 accepted as uncommitted", meta.LevelMax: "3: b=2"} {
-		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), level)
-		disk := r.hosts[3].disk
-		r.loseAllAndRestore(false, 1, 2, 3)
-		r.startUntil(allInSync, 1, 2, 3)
-		r.produce(plain("c", "3"))
-		r.cut(3)
-		r.hosts[3].disk = disk.Crash(1)
-		r.startUntil(allInSync, 3)
-		r.expect("a=1", "c=3")
-		r.expectSalvage(want)
-	}
-}
-
-// No elector would respond to a request for a comparison.
-func TestManyElectionsAtLevelOneDoNotStallAFollower(t *testing.T) {
-	r := restoreRig{rig: newRig(t, engine.LogConfig{}, nil)}
-	r.produce(plain("a", "1"))
-	r.appendUncommitted()
-	r.cut(1)
-	for i := range int32(epochSkipMin + 1) {
-		r.elect(3 - i%2)
-	}
-	r.startUntil(allInSync, 1)
-	r.expect("a=1")
+	r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), meta.LevelMax)
+	disk := r.hosts[3].disk
+	r.loseAllAndRestore(false, 1, 2, 3)
+	r.startUntil(allInSync, 1, 2, 3)
+	r.produce(plain("c", "3"))
+	r.cut(3)
+	r.hosts[3].disk = disk.Crash(1)
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "c=3")
+	r.expectSalvage("3: b=2")
 }
 
 func TestWhatEndsTheWaitForAComparison(t *testing.T) {

@@ -252,25 +252,14 @@ func TestReplicaThatCannotSetAsideStaysDisputed(t *testing.T) {
 	r.expectSalvage("3: b=2 accepted")
 }
 
-func TestDisputeWaitsForTheFinalization(t *testing.T) {
-	r := newRestoreRig(t)
-	r.commitOverALostRecord(false)
-	r.startUntil(isDisputed, 3)
-	r.commit(meta.RaiseLevel{Level: meta.LevelMax})
-	r.startUntil(allInSync)
-	r.expect("a=1", "c=3")
-	r.expectSalvage("3: b=2")
-}
-
 func TestUncleanElectionSetsAsideWithConsent(t *testing.T) {
-	for _, r := range []restoreRig{newRestoreRig(t), newReviewRig(t, "2")} {
-		r.loseAllAndRestore(false, 1)
-		r.start(1)
-		r.electUncleanly(1)
-		r.startUntil(allInSync, 2, 3)
-		r.expect("a=1")
-		r.expectSalvage("2: b=2 accepted", "3: b=2 accepted")
-	}
+	r := newReviewRig(t, "2")
+	r.loseAllAndRestore(false, 1)
+	r.start(1)
+	r.electUncleanly(1)
+	r.startUntil(allInSync, 2, 3)
+	r.expect("a=1")
+	r.expectSalvage("2: b=2 accepted", "3: b=2 accepted")
 }
 
 func TestOrdinaryRestartsSetNothingAside(t *testing.T) {
@@ -307,20 +296,18 @@ func TestOrdinaryRestartsSetNothingAside(t *testing.T) {
 			r.startUntil(allInSync, 1)
 		}, []string{"a=1", "c=3", "d=4"}},
 	} {
-		for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
-				r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
-				r.produce(plain("a", "1"))
-				r.hosts[1].stored = r.image
-				r.appendUncommitted()
-				c.run(r)
-				if r.expect(c.want...); slices.Contains(c.want, "d=4") { // it looks like a replica that was restored after its review
-					r.expectSalvage("1: never=acknowledged accepted as uncommitted")
-					return
-				}
-				r.expectSalvage()
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			r := withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
+			r.produce(plain("a", "1"))
+			r.hosts[1].stored = r.image
+			r.appendUncommitted()
+			c.run(r)
+			if r.expect(c.want...); slices.Contains(c.want, "d=4") { // it looks like a replica that was restored after its review
+				r.expectSalvage("1: never=acknowledged accepted as uncommitted")
+				return
+			}
+			r.expectSalvage()
+		})
 	}
 }
 
@@ -549,15 +536,13 @@ func TestMoreReadableCopyLeads(t *testing.T) {
 
 // All three take part in the election, but broker 3 does so with a snapshot in place of its disk.
 func TestDiskThatReturnsAfterAnElectionIsCompared(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), level)
-		disk := r.hosts[3].disk
-		r.loseAllAndRestore(false, 1, 2, 3)
-		r.startUntil(allInSync, 1, 2, 3)
-		r.cut(3)
-		r.hosts[3].disk = disk.Crash(1)
-		r.startUntil(allInSync, 3)
-		r.expect("a=1", "b=2")
-		r.expectSalvage()
-	}
+	r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), meta.LevelMax)
+	disk := r.hosts[3].disk
+	r.loseAllAndRestore(false, 1, 2, 3)
+	r.startUntil(allInSync, 1, 2, 3)
+	r.cut(3)
+	r.hosts[3].disk = disk.Crash(1)
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "b=2")
+	r.expectSalvage()
 }

@@ -132,16 +132,17 @@ func TestLateRemovalDoesNotShrinkTheISRTooFar(t *testing.T) {
 }
 
 func TestRemovedFollowerIsNotElectedWithoutTheRecordsItMissed(t *testing.T) {
-	r := newStallRig(t, nil)
+	r := withElectors(newStallRig(t, nil), meta.LevelMax)
 	r.hosts[3].isolated = true
 	r.produce(plain("second", "2"))
 	r.cut(2, 1)
 	r.hosts[3].isolated = false
-	if r.pass(time.Second); r.partition().Leader != meta.NoLeader {
+	overdue := r.now + 3*restoreSession
+	r.electUntil("an overdue election", func(*meta.Partition) bool { return r.now > overdue })
+	if hasLeader(r.partition()) {
 		t.Fatalf("the partition is %+v", *r.partition())
 	}
-	r.start(1)
-	r.start(2)
+	r.startUntil(allInSync, 1, 2)
 	r.expect("first=1", "second=2")
 }
 

@@ -348,24 +348,22 @@ func (r *rig) expectPrefix(want ...string) {
 
 func TestPoisonedLeaderFeedsItsSuccessor(t *testing.T) {
 	for _, minISR := range []string{"1", "2"} {
-		for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-			for _, flush := range []int64{1, 1000} {
-				t.Run(fmt.Sprint(minISR, " ", level, " ", flush), func(t *testing.T) {
-					r := withElectors(newRig(t, engine.LogConfig{FlushMessages: flush}, map[string]string{"min.insync.replicas": minISR}), level)
-					r.produce(plain("a", "1"))
-					r.cut(3, 2)
-					r.turn()
-					r.produceLeaderOnly("a", "alone")
-					r.poison(r.hosts[1])
-					r.listWithdrawnFor(2 * drainWait)
-					r.expectLeader(1, 1) // it can still be read
-					r.start(2)
-					r.listWithdrawn("the intact replica to lead", ledBy(2))
-					r.start(3)
-					r.listWithdrawn("a second copy", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
-					r.expectPrefix("a=1", "a=alone")
-				})
-			}
+		for _, flush := range []int64{1, 1000} {
+			t.Run(fmt.Sprint(minISR, " ", flush), func(t *testing.T) {
+				r := withElectors(newRig(t, engine.LogConfig{FlushMessages: flush}, map[string]string{"min.insync.replicas": minISR}), meta.LevelMax)
+				r.produce(plain("a", "1"))
+				r.cut(3, 2)
+				r.turn()
+				r.produceLeaderOnly("a", "alone")
+				r.poison(r.hosts[1])
+				r.listWithdrawnFor(2 * drainWait)
+				r.expectLeader(1, 1) // it can still be read
+				r.start(2)
+				r.listWithdrawn("the intact replica to lead", ledBy(2))
+				r.start(3)
+				r.listWithdrawn("a second copy", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
+				r.expectPrefix("a=1", "a=alone")
+			})
 		}
 	}
 }

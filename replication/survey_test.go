@@ -21,7 +21,7 @@ func TestSurveyWaitsForTheDisk(t *testing.T) {
 	for h.log.State().Next == 0 {
 		r.check(h.engine.Turn())
 	}
-	r.commit(meta.ApplySurvey{Verdicts: []meta.Verdict{{
+	r.commit(meta.ApplyReviews{Verdicts: []meta.Verdict{{
 		Topic: r.topic().ID, PartitionEpoch: r.partition().PartitionEpoch, Op: meta.VerdictWithdraw, Broker: 2, BrokerEpoch: r.epochOf(2),
 	}}})
 	p := r.partition()

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/engine"
 	"ringlog/engine/disk/crash"
 	"ringlog/meta"
 )
@@ -23,13 +22,12 @@ func (r *rig) backUp(id int32) *crash.Disk {
 // An operator restores an old disk on the only broker that is eligible to lead.
 func TestFollowerKeepsCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 	for _, earlierUncleanElection := range []bool{false, true} {
-		r := newRig(t, engine.LogConfig{}, nil)
+		r := newRestoreRig(t)
 		if earlierUncleanElection { // it excuses only the loss of records from before it
 			r.cut(1, 2, 3)
 			r.start(1)
 			r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 1, Unclean: true}}})
-			r.start(2)
-			r.start(3)
+			r.startUntil(allInSync, 2, 3)
 			r.converge()
 		}
 		r.produce(plain("a", "1"))
@@ -40,7 +38,7 @@ func TestFollowerKeepsCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 		r.fence(2)
 		r.cut(3)
 		r.hosts[3].disk = backup
-		r.start(3)
+		r.startUntil(hasLeader, 3)
 		if r.pass(time.Second); r.partition().Leader != 3 {
 			t.Fatalf("the restored broker must lead: %+v", r.partition())
 		}

@@ -13,8 +13,8 @@ import (
 const salvagedAlone = "1: a=alone accepted as unreplicated"
 
 // newIsolatedRig cuts off the leader, broker 1, after its followers have copied a record with acks=1.
-func newIsolatedRig(t *testing.T, level meta.FeatureLevel) (restoreRig, *host) {
-	r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
+func newIsolatedRig(t *testing.T) (restoreRig, *host) {
+	r := withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
 	r.produceLeaderOnly("a", "1")
 	r.converge()
 	r.leader().isolated = true
@@ -54,22 +54,20 @@ func TestFormerLeaderSetsAsideWhatItAcknowledged(t *testing.T) {
 			r.replaceFirst()
 		},
 	} {
-		for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-			t.Run(name, func(t *testing.T) {
-				r, old := newIsolatedRig(t, level)
-				r.produceLeaderOnly("a", "alone")
-				depose(r, old)
-				r.expect("a=1")
-				r.expectSalvage(salvagedAlone)
+		t.Run(name, func(t *testing.T) {
+			r, old := newIsolatedRig(t)
+			r.produceLeaderOnly("a", "alone")
+			depose(r, old)
+			r.expect("a=1")
+			r.expectSalvage(salvagedAlone)
 
-				r.elect(1) // the same offset is now taken by a record that is not acknowledged
-				r.converge()
-				r.appendUncommitted()
-				r.replaceFirst()
-				r.expect("a=1")
-				r.expectSalvage(salvagedAlone)
-			})
-		}
+			r.elect(1) // the same offset is now taken by a record that is not acknowledged
+			r.converge()
+			r.appendUncommitted()
+			r.replaceFirst()
+			r.expect("a=1")
+			r.expectSalvage(salvagedAlone)
+		})
 	}
 }
 
@@ -84,7 +82,7 @@ func (r restoreRig) restartEngine(h *host) {
 }
 
 func TestFormerLeaderDropsWhatItDidNotAcknowledge(t *testing.T) {
-	r, old := newIsolatedRig(t, meta.LevelMax)
+	r, old := newIsolatedRig(t)
 	r.appendUncommitted()
 	if r.result(old.submit(engine.Append{Batch: plain("a", "rejected"), LeaderOnly: true, CheckEpoch: true, Epoch: 99})) == nil {
 		t.Fatal("accepted a batch for another epoch")
@@ -99,7 +97,7 @@ func TestFormerLeaderDropsWhatItDidNotAcknowledge(t *testing.T) {
 
 func TestFormerLeaderRejoinsAlthoughSalvageFails(t *testing.T) {
 	for lasting, want := range map[bool][]string{false: {salvagedAlone}, true: nil} {
-		r, old := newIsolatedRig(t, meta.LevelMax)
+		r, old := newIsolatedRig(t)
 		r.produceLeaderOnly("a", "alone")
 		old.noRoom = true
 		r.replaceFirst()
@@ -111,7 +109,7 @@ func TestFormerLeaderRejoinsAlthoughSalvageFails(t *testing.T) {
 }
 
 func TestCopyingACompactedBatchAgainSetsNothingAside(t *testing.T) {
-	r, old := newIsolatedRig(t, meta.LevelMax)
+	r, old := newIsolatedRig(t)
 	r.replaceFirst()
 	r.expect("a=1")
 	p := old.node.partitions[0]
@@ -130,7 +128,7 @@ func TestCopyingACompactedBatchAgainSetsNothingAside(t *testing.T) {
 }
 
 func TestSalvageFailuresOfAnEarlierLeadershipDoNotCount(t *testing.T) {
-	r, old := newIsolatedRig(t, meta.LevelMax)
+	r, old := newIsolatedRig(t)
 	old.node.partitions[0].unreplicatedFailures = unreplicatedAttempts
 	r.produceLeaderOnly("a", "alone")
 	r.replaceFirst()

@@ -19,14 +19,14 @@ func (p *process) reportFaults() {
 			peers = append(peers, h.id)
 		}
 	}
-	if p.view.Finalized(meta.FeatureStepDown) && !slices.Equal(peers, self.UnreachablePeers()) {
+	if !slices.Equal(peers, self.UnreachablePeers()) {
 		p.propose(meta.ReportUnreachable{Broker: p.id, BrokerEpoch: p.epoch, Peers: peers}, ignoreOutcome)
 	}
 	var logs []meta.LogID
 	for _, node := range p.nodes {
 		logs = append(logs, node.Withdrawn()...)
 	}
-	if p.view.Finalized(meta.FeatureDisks) && !p.view.ListsOfflineLogs(p.id, logs) {
+	if !p.view.ListsOfflineLogs(p.id, logs) {
 		p.propose(meta.ReportOfflineLogs{Broker: p.id, BrokerEpoch: p.epoch, Logs: logs}, ignoreOutcome)
 	}
 }

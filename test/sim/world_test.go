@@ -77,7 +77,7 @@ func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.Ne
 	w.lagMax = pick(w, time.Second, 3*time.Second, 10*time.Second)
 	w.stallMax = []time.Duration{0, 50 * time.Millisecond, 300 * time.Millisecond}[seed%3]
 	w.bootstrap(meta.FormatCluster{ClusterID: "AAAAAAAAAAAAAAAAAAAAAg"})
-	w.bootstrap(meta.RaiseLevel{Level: pick(w, meta.LevelInitial, meta.LevelMax, meta.LevelMax, meta.LevelMax)})
+	w.bootstrap(meta.RaiseLevel{Level: pick(w, meta.LevelFloor, meta.LevelMax, meta.LevelMax, meta.LevelMax)})
 	for id := range brokers {
 		h := &host{id: id, directory: [16]byte{1, byte(id)}, disk: crash.New(crash.Options{Seed: w.random.Uint64()}), silenceTimeout: silenceTimeout}
 		if w.hosts = append(w.hosts, h); len(racks) > 0 {
