@@ -22,15 +22,15 @@ const insistAfter = 5 * time.Second
 // trails the real one, so only the comparison protects the newest acknowledged records.
 func (p *partition) disputeTruncation(offset int64) bool {
 	n, s := p.node, &p.state
-	compared, reviewing := n.image.Finalized(meta.FeatureComparedElections), n.image.Finalized(meta.FeatureReviewedReplicas)
-	if p.relaxed && !compared || !reviewing && p.meta.Overrules(s.Epochs.Last()) {
+	reviewing := n.image.Finalized(meta.FeatureReviewedReplicas)
+	if !reviewing && p.meta.Overrules(s.Epochs.Last()) {
 		return false
 	}
 	end, uncompared := max(offset, s.HighWatermark), slices.Contains(p.meta.Uncompared, n.options.NodeID)
 	if p.missedByComparison() {
 		uncompared, p.unmatched = true, cmp.Or(p.unmatched, new(meta.Review))
 	}
-	if compared && s.Epochs.Last() > p.meta.LeaderEpoch || reviewing && p.doubtsLastEpoch() { // written in another history
+	if s.Epochs.Last() > p.meta.LeaderEpoch || reviewing && p.doubtsLastEpoch() { // written in another history
 		end = s.Next
 	}
 	if end == offset && !uncompared {
@@ -44,16 +44,10 @@ func (p *partition) disputeTruncation(offset int64) bool {
 	}
 	if alarming && n.now >= p.complainAt && !reviewing {
 		p.complainAt = n.now + faultRetry
-		remedy := "run ringlog cluster status"
-		if !compared {
-			remedy = "run ringlog cluster upgrade finalize, then ringlog cluster status"
-		}
 		n.options.Logger.Error("the leader lacks committed records that this replica holds; not truncating", "topic", p.topic,
-			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", end-1, "remedy", remedy)
+			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", end-1, "remedy", "run ringlog cluster status")
 	}
-	if compared {
-		p.dispute(offset, end)
-	}
+	p.dispute(offset, end)
 	p.backoff = retryMax
 	p.retry() // the next attempt repeats a report that was lost
 	return true
@@ -66,7 +60,7 @@ func (p *partition) missedByComparison() bool {
 	accepted := image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(last)
 	dispute, asked := p.ownDispute()
 	pending := !p.shown || asked && !dispute.Committed() // a survey may end without a verdict
-	return pending && !accepted && image.Finalized(meta.FeatureComparedElections) && MayHaveMissedElection(p.meta, last)
+	return pending && !accepted && MayHaveMissedElection(p.meta, last)
 }
 
 // MayHaveMissedElection reports whether the epochs skipped since a log's last one leave room for a compared or unclean election.
@@ -86,8 +80,6 @@ func (p *partition) ownDispute() (meta.Dispute, bool) {
 // With reviews, a restore may have brought back what an earlier one had set aside, and the metadata no longer shows that.
 func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
 	switch image := p.node.image; {
-	case !image.Finalized(meta.FeatureComparedElections):
-		return "", false
 	case image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(p.state.Epochs.Last()):
 		return salvage.ReasonUncleanElection, true
 	case image.Finalized(meta.FeatureReviewedReplicas):

@@ -187,9 +187,6 @@ func (g *removalGuard) overdue(s *suspect) bool {
 func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
 	// A refill is complete, so only a replica that has left can have the last copy of what is corrupt at the leader.
 	damaged := s.leader != nil && s.leader.Unreadable > 0 && !g.Hosts(s.partition)
-	if s.origin.Standing == meta.StandingInSync && s.leader == nil && !image.Finalized(meta.FeatureComparedElections) {
-		return nil // the leader may run a release that cannot respond
-	}
 	copies, err := g.copiesOf(s)
 	if err != nil || len(copies) == 0 {
 		return err
