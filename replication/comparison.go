@@ -16,8 +16,6 @@ type comparison struct {
 	responses []*LogSummary
 }
 
-func (c comparison) reviewing() bool { return c.image.Finalized(meta.FeatureReviewedReplicas) }
-
 func (c comparison) response(broker int32) *LogSummary {
 	for _, s := range c.responses {
 		if s.Broker == broker {
@@ -68,10 +66,8 @@ func (c comparison) missed(broker int32) bool {
 
 // givenUp reports whether an unclean election has given up what only s holds.
 func (c comparison) givenUp(s *LogSummary) bool {
-	if review, _ := c.p.Review(s.Broker); c.reviewing() {
-		return review.Accepted
-	}
-	return c.p.Overrules(s.Epochs.Last())
+	review, _ := c.p.Review(s.Broker)
+	return review.Accepted
 }
 
 // foreignFrom returns where the batches begin that s cannot have received in the history that the metadata knows,
@@ -132,7 +128,7 @@ func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
 		}
 	}
 	presumed := witnesses >= witnessesMin || c.wroteAlone(s, offset)
-	return presumed && s.HighWatermark <= offset && !c.foreign(s) && (!c.reviewing() || c.disputedFrom(s) == s.End)
+	return presumed && s.HighWatermark <= offset && !c.foreign(s) && c.disputedFrom(s) == s.End
 }
 
 // wroteAlone reports whether s wrote its records from offset on while the ISR was too small to commit them. It is false
@@ -191,8 +187,6 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 		return false
 	case s.HighWatermark > common:
 		return true
-	case s.Start < other.Start && !c.reviewing():
-		return false // s has records that were deleted since, and the verdict cannot say so
 	case common == other.End:
 		return s.End > other.End
 	}
@@ -213,7 +207,7 @@ func (c comparison) shared(s *LogSummary, offset int64) bool {
 
 // moreReadable reports whether s has the same records as other, and can read more of them.
 func (c comparison) moreReadable(s, other *LogSummary) bool {
-	return s.Unreadable < other.Unreadable && s.End == other.End && c.commonEnd(s, other) == s.End && (s.Start >= other.Start || c.reviewing())
+	return s.Unreadable < other.Unreadable && s.End == other.End && c.commonEnd(s, other) == s.End
 }
 
 // disposable reports whether what s has beyond the leader's log was provably never committed: a proven leader wrote

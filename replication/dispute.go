@@ -9,11 +9,6 @@ import (
 	"ringlog/replication/salvage"
 )
 
-// At feature level 2 there are no reviews. Absent replicas and the losers of an election are uncompared: they ask for a
-// comparison before they truncate, and a suffix that would be set aside stays as a dispute for the operator. A verdict
-// cannot say why it dismisses a replica, so that replica sets aside whatever it then truncates. One with two witnesses
-// is dismissed only after it has disputed its suffix, so that the metadata remembers this across a restart.
-
 // insistAfter is how long an uncompared follower waits to be dismissed before it disputes its whole suffix.
 const insistAfter = 5 * time.Second
 
@@ -22,30 +17,21 @@ const insistAfter = 5 * time.Second
 // trails the real one, so only the comparison protects the newest acknowledged records.
 func (p *partition) disputeTruncation(offset int64) bool {
 	n, s := p.node, &p.state
-	reviewing := n.image.Finalized(meta.FeatureReviewedReplicas)
-	if !reviewing && p.meta.Overrules(s.Epochs.Last()) {
-		return false
-	}
 	end, uncompared := max(offset, s.HighWatermark), slices.Contains(p.meta.Uncompared, n.options.NodeID)
 	if p.missedByComparison() {
 		uncompared, p.unmatched = true, cmp.Or(p.unmatched, new(meta.Review))
 	}
-	if s.Epochs.Last() > p.meta.LeaderEpoch || reviewing && p.doubtsLastEpoch() { // written in another history
+	if s.Epochs.Last() > p.meta.LeaderEpoch || p.doubtsLastEpoch() { // written in another history
 		end = s.Next
 	}
 	if end == offset && !uncompared {
 		return false
 	}
-	alarming := end > offset
 	if _, asked := p.ownDispute(); uncompared && asked {
-		if p.insistAt = cmp.Or(p.insistAt, n.now+insistAfter); n.now >= p.insistAt {
-			end, alarming = s.Next, alarming || n.now >= p.insistAt+insistAfter // it may still be dismissed
+		p.insistAt = cmp.Or(p.insistAt, n.now+insistAfter)
+		if n.now >= p.insistAt {
+			end = s.Next
 		}
-	}
-	if alarming && n.now >= p.complainAt && !reviewing {
-		p.complainAt = n.now + faultRetry
-		n.options.Logger.Error("the leader lacks committed records that this replica holds; not truncating", "topic", p.topic,
-			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", end-1, "remedy", "run ringlog cluster status")
 	}
 	p.dispute(offset, end)
 	p.backoff = retryMax
@@ -56,11 +42,10 @@ func (p *partition) disputeTruncation(offset int64) bool {
 // missedByComparison reports whether the leader may have been elected by comparing another copy of this log, as when the
 // broker ran on a snapshot until its disk came back. The skipped epochs show such an election.
 func (p *partition) missedByComparison() bool {
-	image, last := p.node.image, p.state.Epochs.Last()
-	accepted := image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(last)
+	last := p.state.Epochs.Last()
 	dispute, asked := p.ownDispute()
 	pending := !p.shown || asked && !dispute.Committed() // a survey may end without a verdict
-	return pending && !accepted && MayHaveMissedElection(p.meta, last)
+	return pending && !p.meta.AcceptedLossOf(last) && MayHaveMissedElection(p.meta, last)
 }
 
 // MayHaveMissedElection reports whether the epochs skipped since a log's last one leave room for a compared or unclean election.
@@ -75,20 +60,14 @@ func (p *partition) ownDispute() (meta.Dispute, bool) {
 	return meta.Dispute{}, false
 }
 
-// unreviewedSalvage reports whether a truncation that is not disputed must set the records aside. At the level without
-// reviews, a verdict cannot say whether it has proved them uncommitted. The dispute that it leaves outlasts a restart.
-// With reviews, a restore may have brought back what an earlier one had set aside, and the metadata no longer shows that.
+// unreviewedSalvage reports whether a truncation that is not disputed must set the records aside. A restore may have
+// brought back what an earlier review had set aside, and the metadata no longer shows that.
 func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
-	switch image := p.node.image; {
-	case image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(p.state.Epochs.Last()):
-		return salvage.ReasonUncleanElection, true
-	case image.Finalized(meta.FeatureReviewedReplicas):
-		return salvage.ReasonUncommitted, p.meta.MayLackRecordsOf(p.state.Epochs.Last())
-	case p.meta.Overrules(p.state.Epochs.Last()):
+	last := p.state.Epochs.Last()
+	if p.meta.AcceptedLossOf(last) {
 		return salvage.ReasonUncleanElection, true
 	}
-	dispute, _ := p.ownDispute()
-	return salvage.ReasonUncommitted, p.unmatched != nil || dispute.Committed()
+	return salvage.ReasonUncommitted, p.meta.MayLackRecordsOf(last)
 }
 
 // settleDoubts runs when the leader has confirmed that this log is a prefix of its own.

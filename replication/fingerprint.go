@@ -122,7 +122,7 @@ func (f *follower) openCompared() {
 	}
 	switch n := p.node; {
 	case f.reading:
-	case p.state.Epochs.Last() < 0 || slices.Contains(p.meta.ISR, n.options.NodeID) || !n.image.Finalized(meta.FeatureReviewedReplicas):
+	case p.state.Epochs.Last() < 0 || slices.Contains(p.meta.ISR, n.options.NodeID):
 		f.open(0, fingerprint{})
 	case offset >= p.state.Start && offset < p.state.Next && f.search.steps < searchStepsMax:
 		f.reading = true

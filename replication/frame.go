@@ -14,7 +14,7 @@ import (
 // A follower sends these entries:
 //
 //   - open: the log id, broker epoch, leader epoch, log end and the epoch of the last batch.
-//   - compared open (level 3, outside the ISR): as open, with the offset and checksums of a record of its last epoch,
+//   - compared open (outside the ISR): as open, with the offset and checksums of a record of its last epoch,
 //     at first the last one.
 //   - progress: its start, durable end and cleaned offset, and whether its disk is writable.
 //   - route (level 3): the workers at both ends, as the first entry of a link.
@@ -42,7 +42,7 @@ const (
 	kindClose                           // either end: the cursor is void
 	kindDiverged                        // leader: epoch ends at end, and start is its quarantineEnd; the cursor is void
 	kindUpdate                          // leader: its positions, and bytes of batches
-	// The next kinds need meta.FeatureReviewedReplicas.
+
 	kindOpenCompared // follower: as kindOpen, with the fingerprint of its record at start
 	kindDiffers      // leader: it has another record there; the cursor is void
 	kindLacks        // leader: it has no record from there up to start, and doubts its epochs below epoch; the cursor is void

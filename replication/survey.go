@@ -33,13 +33,12 @@ type LogSummary struct {
 	Unreadable int64 `json:",omitempty"`
 	// Peers were in the ISR when this log could last receive records, and still have the same logs.
 	Peers []int32 `json:",omitempty"`
-	// Insists says that the replica disputes its suffix if a request for a comparison gets no response. Older
-	// releases would wait for ever.
+	// Insists is true for every usable log. Only an elector of release 0.8.0 that has yet to learn of level 3 reads it.
 	Insists bool `json:",omitempty"`
-	// EpochUnconfirmed is that of engine.LogState. It needs meta.FeatureReviewedReplicas.
+	// EpochUnconfirmed is that of engine.LogState.
 	EpochUnconfirmed bool `json:",omitempty"`
 	// AloneSince, unless 0, is the partition's UncommittedEpoch at a time since which this replica has followed no leader.
-	// It has therefore helped to commit no batch of that or a later epoch. Older releases ignore it.
+	// It has therefore helped to commit no batch of that or a later epoch.
 	AloneSince int32 `json:",omitempty"`
 }
 
@@ -69,7 +68,7 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
 			summary.KnownEpoch, summary.Led, summary.Unreadable = p.knownEpoch, p.ledEpoch, s.Unreadable
 			summary.AloneSince = p.aloneSince
-			summary.EpochUnconfirmed = s.EpochUnconfirmed && n.image.Finalized(meta.FeatureReviewedReplicas)
+			summary.EpochUnconfirmed = s.EpochUnconfirmed
 			if summary.Peers, summary.Insists = p.peers(), true; p.meta.UncommittedEpoch == 0 {
 				summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
 			}

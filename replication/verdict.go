@@ -33,13 +33,10 @@ import (
 const sinceElection = -1
 
 func (c comparison) decide(waited patience) (v meta.Verdict, decided bool) {
-	switch {
-	case c.p.Leader == meta.NoLeader:
+	if c.p.Leader == meta.NoLeader {
 		return c.elect(waited)
-	case c.reviewing():
-		return c.judgeReviews(waited)
 	}
-	return c.judgeDisputes()
+	return c.judgeReviews(waited)
 }
 
 func verdictFor(op meta.VerdictOp, s *LogSummary) meta.Verdict {
@@ -113,17 +110,11 @@ func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 				v.Stale = append(v.Stale, broker)
 			}
 		}
-		switch {
-		case s != nil && c.disposable(s, best):
-		case c.reviewing():
+		if s == nil || !c.disposable(s, best) {
 			v.Reviews = append(v.Reviews, c.reviewAfterElection(broker, best))
-		default:
-			v.Uncompared = append(v.Uncompared, broker)
 		}
 	}
-	if c.reviewing() {
-		v.Foreign = c.foreign(best)
-	}
+	v.Foreign = c.foreign(best)
 	return v, true
 }
 
@@ -172,7 +163,7 @@ func (c comparison) reviewAfterElection(broker int32, winner *LogSummary) meta.R
 
 // challenges reports whether s would win if the leader's election were repeated.
 func (c comparison) challenges(s, leader *LogSummary) bool {
-	return c.supersedes(s, leader) || c.reviewing() && slices.Contains(c.p.ELR, s.Broker) && !c.supersedes(leader, s) &&
+	return c.supersedes(s, leader) || slices.Contains(c.p.ELR, s.Broker) && !c.supersedes(leader, s) &&
 		compareEnds(c.weighed(s), c.weighed(leader)) > 0
 }
 
@@ -220,22 +211,4 @@ func (c comparison) disputedFrom(s *LogSummary) int64 {
 		}
 	}
 	return s.End
-}
-
-// judgeDisputes stands in for judgeReviews at the level without reviews. A dispute over records that may have been
-// committed then stays, for the operator. An older release cannot report one, so it is dismissed as by its own elector.
-// Records that are presumed uncommitted are dismissed once they are disputed, which makes the follower set them aside.
-func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
-	leader := c.log(c.p.Leader)
-	for _, d := range c.p.Disputes {
-		switch s := c.log(d.Broker); {
-		case s == nil || leader == nil:
-		case c.challenges(s, leader):
-			return verdictFor(meta.VerdictWithdraw, s), true
-		case (!d.Committed() || c.missed(d.Broker)) && (c.disposable(s, leader) || c.givenUp(s) || !s.Insists ||
-			d.Committed() && c.uncommitted(s, c.commonEnd(s, leader))):
-			v, decided = verdictFor(meta.VerdictDismiss, s), true
-		}
-	}
-	return v, decided
 }
