@@ -65,7 +65,7 @@ func (l *leader) followersCanTakeOver() bool {
 	unfit := func(r *remote) bool {
 		return r.inISR && (!l.dependable(r) || !l.maySucceed(r) || image.ReachesFewer(m, r.broker) || l.delaysHandover(r))
 	}
-	return image.Finalized(meta.FeatureStepDown) && l.isrCanSpareLeader() && !slices.ContainsFunc(l.remotes, unfit)
+	return l.isrCanSpareLeader() && !slices.ContainsFunc(l.remotes, unfit)
 }
 
 // isrCanSpareLeader reports whether the in-sync followers make up isrFloor, and are in two racks if the ISR is.

@@ -105,7 +105,7 @@ func (l *leader) chooseSuccessor() (r *remote, cause string) {
 	if l.p.node.unreachable {
 		r, cause = l.betterConnected(), "too few followers can connect to this broker"
 	}
-	if r == nil && l.p.node.image.Finalized(meta.FeatureStepDown) {
+	if r == nil {
 		r, cause = l.withSpace(), errDiskFull.Error()
 	}
 	return r, cause

@@ -18,15 +18,13 @@ import (
 // In a compared election, a listed log reports what it knows to be committed and what it had when it became the leader,
 // also after its disk was closed. If the eligible replica with that log:
 //
-//   - shows that the best candidate lacks records, there is no election. From level 3 a verdict removes such candidates
+//   - shows that the best candidate lacks records, there is no election. A verdict removes such candidates
 //     from the ELR, so the objection outlasts that broker;
 //   - runs but does not respond, or works again and is still listed, the election waits without a time limit;
 //   - stops before it has objected, the election goes on as after the crash of a leader, and its wait for absent
 //     replicas begins again;
 //   - has not opened the log since its startup, or the log has failed and its topic is relaxed, the election goes on
 //     without its report.
-//
-// A release of level 2 ignores the report, so a poisoned or hung leader withdraws by itself only from level 3.
 
 // drainWait is how long a poisoned leader waits for an eligible replica to copy from it. That proves the replica
 // complete and saves the records that were acknowledged with acks=1.
@@ -95,8 +93,6 @@ func (p *partition) mustWithdraw() bool {
 		return false
 	case p.log == nil:
 		return len(m.ISR) == 1 && (p.replica.Made || n.image.HasStandby(m, self))
-	case !n.image.Finalized(meta.FeatureStepDown): // an older elector would ignore what this log knows to be committed
-		return false
 	case p.state.Err == nil:
 		return len(m.ISR) <= int(m.MinISR) && n.image.HasStandby(m, self) && !p.standbysAre(func(r *remote) bool { return r.feed != nil && r.unwritable })
 	}

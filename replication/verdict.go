@@ -121,7 +121,7 @@ func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 // exclude ends the eligibility of refuted replicas, so that they are not elected once the failed log is gone. It
 // first waits for silent replicas, because one with all records can only be elected in place of an eligible one.
 func (c comparison) exclude(best *LogSummary, waited patience) (v meta.Verdict, decided bool) {
-	if !c.image.Finalized(meta.FeatureStepDown) || waited != overdue && slices.ContainsFunc(c.p.Replicas, c.silent) {
+	if waited != overdue && slices.ContainsFunc(c.p.Replicas, c.silent) {
 		return v, false
 	}
 	v = verdictFor(meta.VerdictExclude, best)
