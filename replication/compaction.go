@@ -15,8 +15,7 @@ import (
 // The leader therefore records the offset before it lets any replica use it, and such a log is replaced.
 //
 // The recorded offset does not rise while a replica is being filled. A leader whose node had metadata of another
-// history records how far it has compacted itself. Below level 3 the offset is not recorded, and a restored replica is
-// refilled only if the leader has not changed since the replica last reported.
+// history records how far it has compacted itself.
 
 var errMissedTombstones = errors.New("the log is an old copy, and compaction may have removed tombstones that it lacks")
 
@@ -26,9 +25,6 @@ func (l *leader) cleaned() int64 {
 	cleaned := p.state.Cleaned
 	for _, r := range l.remotes {
 		cleaned = min(cleaned, r.cleaned)
-	}
-	if !p.node.image.Finalized(meta.FeatureRecordedDeletions) {
-		return cleaned
 	}
 	recorded := p.meta.Compacted
 	// After a loss, new records take the offsets. Until one is committed, a longer log may still take over.

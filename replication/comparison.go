@@ -169,10 +169,7 @@ func (c comparison) weighed(s *LogSummary) *LogSummary {
 
 // rank orders the logs of eligible replicas.
 func (c comparison) rank(a, b *LogSummary) int {
-	starts := cmp.Compare(a.Start, b.Start)
-	if c.image.Finalized(meta.FeatureRecordedDeletions) { // the winner repeats what users have deleted
-		starts = -starts
-	}
+	starts := cmp.Compare(b.Start, a.Start) // the winner repeats what users have deleted
 	return cmp.Or(compareEnds(c.weighed(a), c.weighed(b)), compareEnds(a, b), cmp.Compare(b.Unreadable, a.Unreadable), starts)
 }
 

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"ringlog/engine"
@@ -68,10 +67,6 @@ func (f *follower) adoptStart() {
 func (f *follower) reportedStart() int64 {
 	p := f.p
 	if f.concedeAt == 0 || p.node.now < f.concedeAt || p.state.Start < DeletedBelow(p.meta.Deleted, &p.state) {
-		return p.state.Start
-	}
-	// An unrecorded deletion must not succeed while a possible leader keeps the records. Only joining needs the claim.
-	if !p.node.image.Finalized(meta.FeatureRecordedDeletions) && slices.Contains(p.meta.ISR, p.node.options.NodeID) {
 		return p.state.Start
 	}
 	return max(p.state.Start, f.leader.start)

@@ -38,8 +38,7 @@ const (
 // DamageWatch has the last verdicts on the replicas with quarantined records. Only watchDamage replaces them.
 type DamageWatch struct {
 	localNode
-	salvage   *Salvager
-	deletions *DeletionReviews
+	salvage *Salvager
 
 	verdicts      atomic.Pointer[map[engine.LogID]damageVerdict]
 	repairs       rangeRepairs
@@ -287,7 +286,6 @@ func (w *DamageWatch) serveReadable(_ context.Context, queries []readableQuery) 
 		switch at := &topic.Logs()[q.Partition]; {
 		case at.Log != nil && at.Log.State().Err == nil:
 			logs[i] = new(w.readableIn(&topic.Partitions[q.Partition], at.Log))
-			logs[i].Deleted = w.deletions.unrecordedOf(at.Log.ID())
 			logs[i].Outlook = w.repairs.outlook(at.Log.ID())
 			logs[i].GivenUp = w.mayHaveGivenUp(&topic.Partitions[q.Partition], at.Log, *logs[i])
 		case at.Deferred || errors.Is(at.Err, engine.ErrCorrupt) || errors.Is(at.Err, engine.ErrUnknownLog):
@@ -305,7 +303,7 @@ type readableLog struct {
 	Bytes int64 `json:",omitempty"`
 	// Retained has the size before any later compaction or append.
 	Retained engine.RetentionOutcome `json:",omitzero"`
-	// Deleted is a deletion by a user that the metadata could not record.
+	// Deleted is a deletion by a user that a leader of release 0.8.0 served below level 3, which did not record it.
 	Deleted meta.Deletion `json:",omitzero"`
 	// Committed, Cleaned and Narrowed are those of repair.Copy. MatchedUnder is its matchedEpoch plus one.
 	Committed, Cleaned int64 `json:",omitempty"`

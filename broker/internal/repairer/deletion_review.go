@@ -41,8 +41,6 @@ type DeletionReviews struct {
 
 	mu      sync.Mutex
 	reviews map[engine.LogID]*deletionReview
-	// unrecorded has the deletions by users that this broker has led while the metadata could not store them.
-	unrecorded map[engine.LogID]meta.Deletion
 }
 
 // deletionReview is the state of one log in one leader epoch.
@@ -79,9 +77,9 @@ func (d *DeletionReviews) Deletable(log *engine.Log, leader replication.LeaderSt
 }
 
 // reviewedStart returns the part of a leader's start offset that needs a review. Tiered storage has the rest, which
-// tiering.Service.DeleteLimit checks. Its own start is committed by the quorum, so only an older release can have got it wrong.
+// tiering.Service.DeleteLimit checks. Its own start is committed by the quorum.
 func reviewedStart(image *meta.Image, leader replication.LeaderStart) int64 {
-	if tiered(image, leader) && image.Finalized(meta.FeatureRecordedDeletions) {
+	if tiered(image, leader) {
 		return 0
 	}
 	return image.RequiredStart(leader.Topic, leader.Partition, leader.Start)
@@ -95,9 +93,7 @@ func tiered(image *meta.Image, leader replication.LeaderStart) bool {
 func (d *DeletionReviews) run(r *deletionReview, log *engine.Log, leader replication.LeaderStart) {
 	v, err := d.judgeFollower(log, leader)
 	if err == nil && v.setAside { // the leader may know of a change that has yet to arrive here
-		if d.Image().Finalized(meta.FeatureRecordedDeletions) {
-			node.Sleep(d.Closing, reviewGrace)
-		}
+		node.Sleep(d.Closing, reviewGrace)
 		if err = d.awaitCurrentMetadata(); err == nil {
 			v, err = d.judgeFollower(log, leader)
 		}
@@ -175,15 +171,11 @@ func (d *DeletionReviews) dropHeld(id string) bool {
 	return false
 }
 
-// prune forgets the reviews that no follower needs, and the deletions of logs that are gone.
+// prune forgets the reviews that no follower needs.
 func (d *DeletionReviews) prune() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.reviews, func(_ engine.LogID, r *deletionReview) bool { return !r.running && time.Since(r.askedAt) > reviewLife })
-	maps.DeleteFunc(d.unrecorded, func(id engine.LogID, _ meta.Deletion) bool {
-		_, open := d.Engine.Log(id)
-		return !open
-	})
 }
 
 // Record lets the other replicas know that a user deletes the records below offset. It precedes the local
@@ -194,23 +186,11 @@ func (d *DeletionReviews) Record(ctx context.Context, topic *node.Topic, partiti
 		return nil
 	}
 	deletion := meta.Deletion{Offset: offset, Epoch: p.LeaderEpoch}
-	if !d.Image().Finalized(meta.FeatureRecordedDeletions) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.unrecorded[log.ID()] = d.unrecorded[log.ID()].With(deletion)
-		return nil
-	}
 	err := d.recorder.record(ctx, meta.PartitionDeletion{Topic: topic.ID, Partition: partition, Deletion: deletion})
 	if err != nil { // clients retry
 		return fmt.Errorf("%w: cannot record the deletion: %v", node.ErrNotLeader, err)
 	}
 	return nil
-}
-
-func (d *DeletionReviews) unrecordedOf(id engine.LogID) meta.Deletion {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.unrecorded[id]
 }
 
 // deletionVerdict is the outcome of one review.
@@ -311,12 +291,10 @@ func (d *DeletionReviews) judgeDeletion(log reviewedLog, leader replication.Lead
 	if _, responded := others[p.Leader]; !responded { // it may have the explanation
 		return deletionVerdict{cleared: justified}, errNotCompared
 	}
-	// Before deletions are recorded, this one may be a user's, which must take effect. A second replica without the
-	// records has set them aside, or has seen a shorter retention while this one was away.
-	recorded := image.Finalized(meta.FeatureRecordedDeletions)
-	v.cleared, v.setAside = justified, leader.Reset || log.removed || contradicted && !(recorded && retain.Paused)
+	// A second replica without the records has set them aside, or has seen a shorter retention while this one was away.
+	v.cleared, v.setAside = justified, leader.Reset || log.removed || contradicted && !retain.Paused
 	v.request = salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: leader.Partition, Log: meta.LogID(log.id), From: justified,
-		Reason: salvage.ReasonRetention, Accepted: !recorded || witnessed || !contradicted}
+		Reason: salvage.ReasonRetention, Accepted: witnessed || !contradicted}
 	return v, nil
 }
 

@@ -69,7 +69,7 @@ type Service struct {
 func New(n *node.Node, host Host, o Options) *Service {
 	s, c := &Service{Node: n}, new(peerCalls)
 	local, w, d := localNode{n, host, &o, c}, &s.Damage, &s.Deletions
-	w.localNode, w.salvage, w.deletions = local, &s.Salvage, d
+	w.localNode, w.salvage = local, &s.Salvage
 	s.Lost.localNode = local // List is empty without logs
 	c.readable = rpc.Handle(&n.Peers, rpc.Readable, w.serveReadable)
 	c.trimmed = rpc.Handle(&n.Peers, rpc.Trimmed, w.serveTrimmed)
@@ -80,7 +80,7 @@ func New(n *node.Node, host Host, o Options) *Service {
 	}
 	d.localNode, d.damage, d.salvage, d.slots = local, w, &s.Salvage, make(chan struct{}, reviewsMax)
 	d.recorder.Node, d.recorder.turn = n, make(chan struct{}, 1)
-	d.reviews, d.unrecorded = map[engine.LogID]*deletionReview{}, map[engine.LogID]meta.Deletion{}
+	d.reviews = map[engine.LogID]*deletionReview{}
 	s.Remover.init(local, &s.Salvage, w, d)
 	s.Salvage.init(local, d)
 	s.Lost.init(local)
