@@ -7,7 +7,6 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/planted"
-	"ringlog/meta"
 )
 
 const (
@@ -106,7 +105,7 @@ func (l *Link) open(e *entry) {
 // wrong there, so a follower that seems to diverge may have the only copy.
 func (p *partition) quarantineEnd(offset int64) (end int64) {
 	for _, r := range p.log.Quarantined() {
-		if r.From < offset && p.node.image.Finalized(meta.FeatureRangeRepair) {
+		if r.From < offset {
 			end = r.To
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // A leader sends these:
 //
 //   - update: its start, end, high watermark and cleaned offset, and any new batches.
-//   - diverged: where the follower's last epoch ends on the leader and, from level 3, where the leader's quarantined
+//   - diverged: where the follower's last epoch ends on the leader and where the leader's quarantined
 //     offsets within the follower's log end.
 //   - differs: it has another record at the compared offset. The follower disputes its last epoch.
 //   - lacks: it has no record there, where its next one may be, and whether its log is from another metadata history.

@@ -183,11 +183,11 @@ func (w *DamageWatch) checkDamage(wake chan<- struct{}) {
 
 // judge returns the verdict on a damaged log, and the situation for the next attempt at its repair.
 func (w *DamageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
-	state, ranges := w.repairs.of(x.log.ID()), w.repairsRanges()
+	state := w.repairs.of(x.log.ID())
 	v, s := damageVerdict{topic: x.topic.ID}, w.situationOf(x, logs)
 	s.Rejected = lastingRejections(state.rejected, x.partition().Leader, s.Gaps)
 	v.Damage, v.replace = judgeDamage(x.partitionName, x.partition(), w.NodeID, withoutRejected(logs, s.Rejected))
-	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
+	judgeRanges(&v.Damage, s, x.partition().Leader, state.err)
 	successors, stalled := successorsOf(x.partition(), s), time.Since(state.since)
 	v.moreSuspect = s.MoreSuspect()
 	yields := len(successors) > 0 && !v.replace
@@ -215,7 +215,7 @@ func (w *DamageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan
 	}
 	untried := len(s.Plan().Available.Without(state.tried)) > 0 // the log may have stalled only for lack of a source
 	patchingStuck := !state.running && !untried && stalled >= replaceAfter
-	v.patching, v.replace = v.Pending(), v.replace && (!ranges || patchingStuck)
+	v.patching, v.replace = v.Pending(), v.replace && patchingStuck
 	return v, s
 }
 
@@ -310,7 +310,7 @@ type readableLog struct {
 	MatchedUnder       int32 `json:",omitempty"`
 	Narrowed           bool  `json:",omitempty"`
 	// GivenUp says that it has records of a gap and cannot set them aside, or has yet to be checked for those of an
-	// aborted transaction. Gaps need feature level 3.
+	// aborted transaction.
 	GivenUp bool `json:",omitempty"`
 	// Suspicion is that of repair.Copy. It needs a gap.
 	Suspicion repair.Suspicion `json:",omitempty"`
@@ -406,8 +406,8 @@ func withoutRejected(logs map[int32]readableLog, rejected map[int32]repair.Range
 }
 
 // judgeRanges corrects a verdict of judgeDamage, which counts only wholly intact replicas, by what a repair can do.
-// gaps says that lost offsets can be accepted. failure is that of the last attempt.
-func judgeRanges(d *adminwire.Damage, s repair.Situation, leader int32, gaps bool, failure error) {
+// failure is that of the last attempt.
+func judgeRanges(d *adminwire.Damage, s repair.Situation, leader int32, failure error) {
 	s.Uncommitted = true
 	plan := s.Plan()
 	lost := plan.Missing
@@ -424,7 +424,7 @@ func judgeRanges(d *adminwire.Damage, s repair.Situation, leader int32, gaps boo
 		if errors.Is(failure, ErrStoreAbsent) {
 			d.State, d.StoreAbsent = adminwire.DamageWaiting, true
 		}
-	case d.State == adminwire.DamageWaiting, !gaps:
+	case d.State == adminwire.DamageWaiting:
 	case len(plan.Unsettled) > 0 || !s.Own.Matched || !s.Own.Narrowed && failure == nil:
 		d.State = adminwire.DamageChecking
 	case s.Own.Narrowed:

@@ -258,12 +258,6 @@ func decodeRange(response rpc.Raw, err error) (engine.PatchBatches, error) {
 	return engine.PatchBatches{Batches: response[8:], Cleaned: int64(binary.BigEndian.Uint64(response))}, nil
 }
 
-// repairsRanges reports whether replicas may supply each other and gaps may be accepted.
-func (w *DamageWatch) repairsRanges() bool {
-	image := w.Image()
-	return !image.Clustered() || image.Finalized(meta.FeatureRangeRepair)
-}
-
 // situationOf describes a damaged log and the copies that may supply it. logs is a result of askReplicas.
 func (w *DamageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
 	p := x.partition()
@@ -272,7 +266,7 @@ func (w *DamageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) rep
 	s.Aborted, s.Revived, s.Follows = abortedOffsets(p), x.revived(), p.Leader != w.NodeID
 	s.Own.Matched = s.Own.Matched || !w.Clustered
 	for broker, log := range logs {
-		if broker != w.NodeID && w.repairsRanges() {
+		if broker != w.NodeID {
 			s.Others[broker] = log.copyUnder(p.LeaderEpoch)
 		}
 	}

@@ -32,9 +32,6 @@ const (
 )
 
 func (w *DamageWatch) AcceptGap(ctx context.Context, topic *node.Topic, log *engine.Log, q adminwire.GapRequest) (gaps adminwire.Gaps, err error) {
-	if !w.repairsRanges() {
-		return gaps, w.Image().RequireFeature(meta.FeatureRangeRepair)
-	}
 	if !q.DryRun { // of two at once, one would make the other's batches look outdated
 		for _, busy := w.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = w.accepting.LoadOrStore(log.ID(), nil) {
 			if node.Sleep(ctx, gapPoll); ctx.Err() != nil {

@@ -22,7 +22,7 @@ import (
 type trimmedRanges struct {
 	readableQuery
 	Ranges []engine.OffsetRange
-	// Suspicion is the leader's, if it accepts a gap. It needs an earlier gap, and so feature level 3.
+	// Suspicion is the leader's, if it accepts a gap. It needs an earlier gap.
 	Suspicion repair.Suspicion `json:",omitempty"`
 }
 

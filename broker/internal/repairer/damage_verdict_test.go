@@ -65,7 +65,7 @@ func TestOffsetsAreLostOnlyIfNoCopyCanTurnUp(t *testing.T) {
 		c.change(&s, &other, &failure)
 		s.Others = map[int32]repair.Copy{2: other}
 		d := adminwire.Damage{State: adminwire.DamageLost}
-		judgeRanges(&d, s, 1, true, failure)
+		judgeRanges(&d, s, 1, failure)
 		if fixes := d.Fixes(); d.State != c.state || d.Lost.String() != c.lost || fixes[0].LosesData != (c.lost != "") || c.lost != "" && *fixes[0].LostOffsets != 50 {
 			t.Errorf("%s: %+v, %+v", name, d, fixes)
 		}
@@ -93,16 +93,15 @@ func TestReplacementNeedsACompleteSourceAndNoDispute(t *testing.T) {
 
 func TestUncertainLossIsNotOfferedAsAGap(t *testing.T) {
 	for name, c := range map[string]struct {
-		unmatched, coarse, absent, oldLevel bool
-		leaderEnd                           int64
-		rejected                            repair.Ranges
-		lost                                string
+		unmatched, coarse, absent bool
+		leaderEnd                 int64
+		rejected                  repair.Ranges
+		lost                      string
 	}{
 		"certain":                         {lost: "2"},
 		"the log is not compared":         {unmatched: true},
 		"narrowing has failed":            {coarse: true},
 		"a broker is absent":              {absent: true},
-		"the upgrade is not finalized":    {oldLevel: true},
 		"the leader can refill it later":  {leaderEnd: 9},
 		"the leader's batch was rejected": {leaderEnd: 9, rejected: repair.Between(2, 3), lost: "2"},
 	} {
@@ -113,7 +112,7 @@ func TestUncertainLossIsNotOfferedAsAGap(t *testing.T) {
 		if c.absent {
 			d.State = adminwire.DamageWaiting
 		}
-		if judgeRanges(&d, s, 2, !c.oldLevel, engine.ErrUnreadable); d.Lost.String() != c.lost {
+		if judgeRanges(&d, s, 2, engine.ErrUnreadable); d.Lost.String() != c.lost {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

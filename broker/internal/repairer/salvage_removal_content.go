@@ -41,19 +41,16 @@ func (c *batchCursor) at(offset int64) (salvage.Fingerprint, error) {
 	}
 }
 
-// leaderBatches reads the leader's log. If the leader may run a release that cannot serve it, it reads the local replica.
+// leaderBatches reads the leader's log.
 func (g *removalGuard) leaderBatches(ctx context.Context, s *suspect) *batchCursor {
 	return &batchCursor{read: func(offset int64) (engine.PatchBatches, error) {
 		q := rangeQuery{readableQuery{Topic: s.topic.ID, Partition: s.partition.ID}, engine.OffsetRange{From: offset, To: s.leader.End}, s.partition.LeaderEpoch}
-		switch {
-		case g.damage.repairsRanges() && s.partition.Leader != g.NodeID:
-			got, err := decodeRange(g.calls.ranges.Call(ctx, s.partition.Leader, q))
-			return got, notCompared(err)
-		case g.Hosts(s.partition):
+		if s.partition.Leader == g.NodeID {
 			got, err := decodeRange(g.damage.serveRange(ctx, q))
 			return got, notCompared(err)
 		}
-		return engine.PatchBatches{}, g.Image().RequireFeature(meta.FeatureRangeRepair)
+		got, err := decodeRange(g.calls.ranges.Call(ctx, s.partition.Leader, q))
+		return got, notCompared(err)
 	}}
 }
 
