@@ -14,14 +14,12 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"ringlog/broker/internal/node"
-	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/internal/adminwire"
 	"ringlog/meta"
@@ -258,17 +256,14 @@ func (w *DamageWatch) askReplicas(damaged []damagedLog) []map[int32]readableLog 
 			}
 		}
 	}
-	responses, errs := w.calls.readable.CallEach(w.Closing, others, queries)
+	responses, _ := w.calls.readable.CallEach(w.Closing, others, queries)
 	all := make([]map[int32]readableLog, len(damaged))
 	for i, x := range damaged {
 		p := &x.topic.Partitions[x.Partition]
 		all[i] = map[int32]readableLog{w.NodeID: x.readable}
 		for _, broker := range p.Replicas {
-			switch {
-			case len(responses[broker]) == len(damaged) && responses[broker][i] != nil:
+			if len(responses[broker]) == len(damaged) && responses[broker][i] != nil {
 				all[i][broker] = *responses[broker][i]
-			case errors.Is(errs[broker], rpc.ErrUnsupported) && slices.Contains(p.ISR, broker): // an older release leaves the ISR if it is damaged
-				all[i][broker] = readableLog{End: math.MaxInt64}
 			}
 		}
 	}
