@@ -110,7 +110,7 @@ func (s *Store) Expire() {
 			work.add(h.disk, func() { s.logFailure(s.change(h.ID, func(h *header) error { return s.removeAs(h, false) })) })
 		case h.evicted() && (evictions > entriesMax || old && !h.unresolved() && now-h.AgedFrom > evictionMillisMin):
 			work.add(h.disk, func() { s.logFailure(s.Drop(h.ID)) })
-		case old && !h.evicted() && !(limits.KeepPresumed && (h.Reason == ReasonUncommitted || h.Reason == ReasonUnreplicated)):
+		case old && !h.evicted():
 			work.add(h.disk, func() { s.logFailure(s.evict(h.ID, CauseAge)) })
 		case agreed && h.AgedFrom == 0:
 			work.add(h.disk, func() {

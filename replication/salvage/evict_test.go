@@ -82,19 +82,16 @@ func TestOnlyTheAgreedTimeAgesEntries(t *testing.T) {
 	}
 }
 
-func TestPresumedUncommittedRecordsDoNotAgeBeforeTheFinalization(t *testing.T) {
+func TestPresumedUncommittedRecordsExpire(t *testing.T) {
 	r := newRig(t)
 	_, err := r.newLog(1, "11").try(Request{Accepted: true, Reason: ReasonUncommitted})
 	r.check(err)
 	r.newLog(2, "11").add(0)
 	_, err = r.newLog(3, "11").try(Request{Accepted: true, Reason: ReasonUnreplicated})
 	r.check(err)
-	r.agreed, r.limits.KeepPresumed = r.agreed+8*day, true
+	r.agreed += 8 * day
 	r.Expire()
-	r.equal("before", r.state(), "1 3 2:age")
-	r.limits.KeepPresumed = false
-	r.Expire()
-	r.equal("entries afterwards", len(r.Report().Entries), 0)
+	r.equal("state", r.state(), "1:age 2:age 3:age")
 }
 
 func TestEvictionSparesAndReportsWhatNobodyGaveUp(t *testing.T) {

@@ -35,8 +35,6 @@ type Disk struct {
 // Limits bound the salvage of one broker.
 type Limits struct {
 	Bytes, AgeMillis int64
-	// KeepPresumed exempts the entries with ReasonUncommitted or ReasonUnreplicated from AgeMillis.
-	KeepPresumed bool
 }
 
 // Options configures a Store. All fields are required, and no function may block.

@@ -158,10 +158,10 @@ func (m *Remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 		}
 		group.Go(func() error {
 			if errs[i] = m.Closing.Err(); errs[i] == nil && suspects[i] != nil {
-				errs[i] = m.guard.clear(m.Closing, image, suspects[i])
+				errs[i] = m.guard.clear(m.Closing, suspects[i])
 				kept[i] = errs[i] != nil
 			}
-			if errs[i] == nil && suspects[i] == nil { // only a cluster at meta.FeatureSalvage lists deleted topics
+			if errs[i] == nil && suspects[i] == nil { // only a cluster lists deleted topics
 				errs[i] = m.guard.salvage.Store.DropLog(tombstone.LogID, m.guard.deletedTopic(image, tombstone))
 			}
 			if errs[i] == nil {
@@ -264,7 +264,7 @@ func (r *retiredRemover) remove(t *meta.Tombstone) error {
 	if err := r.guard.checkComparable(s); err != nil {
 		return err
 	}
-	if err := r.guard.setAside(r.Closing, r.seen, s); err != nil {
+	if err := r.guard.setAside(r.Closing, s); err != nil {
 		return err
 	}
 	defer r.guard.salvage.Release(t.LogID)()

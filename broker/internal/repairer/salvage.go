@@ -51,7 +51,6 @@ func (s *Salvager) init(n localNode, deletions *DeletionReviews) {
 			d := s.Defaults()
 			return salvage.Limits{
 				Bytes: node.ConfigInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: node.ConfigInteger(d, "ringlog.salvage.retention.ms"),
-				KeepPresumed: !s.Image().Finalized(meta.FeatureSalvage),
 			}
 		},
 	})
@@ -263,7 +262,8 @@ func (s *Salvager) record() {
 	case <-time.After(salvageRecordTimeout):
 		return
 	}
-	for image := s.Image(); image.Finalized(meta.FeatureSalvage); image = s.Image() {
+	for {
+		image := s.Image()
 		command, needed := s.inventory(image).Update(image)
 		if !needed {
 			return

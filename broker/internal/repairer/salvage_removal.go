@@ -8,7 +8,6 @@ package repairer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -40,7 +39,7 @@ type removalGuard struct {
 	wakeRemover func()
 
 	mu sync.Mutex
-	// origins stands in for Tombstone.Origin below meta.FeatureSalvage.
+	// origins stands in for Tombstone.Origin in tombstones from below level 3.
 	origins map[meta.LogID]meta.LogOrigin
 	held    map[meta.LogID]salvage.Held
 	// reportAt is when a log that has not been compared counts as held.
@@ -154,8 +153,8 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 
 // clear returns nil once the log may be removed. A failure is reported as held, unless the disk is offline or the
 // leader is only late.
-func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect) error {
-	err := g.setAside(ctx, image, s)
+func (g *removalGuard) clear(ctx context.Context, s *suspect) error {
+	err := g.setAside(ctx, s)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -184,7 +183,7 @@ func (g *removalGuard) overdue(s *suspect) bool {
 	return time.Now().After(g.reportAt[s.log])
 }
 
-func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
+func (g *removalGuard) setAside(ctx context.Context, s *suspect) error {
 	// A refill is complete, so only a replica that has left can have the last copy of what is corrupt at the leader.
 	damaged := s.leader != nil && s.leader.Unreadable > 0 && !g.Hosts(s.partition)
 	copies, err := g.copiesOf(s)
@@ -209,11 +208,11 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err := g.deletions.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
 			return err
 		}
-		agreed, err := g.setAsideSuffix(ctx, image, s, c.disk, source, open)
+		agreed, err := g.setAsideSuffix(ctx, s, c.disk, source, open)
 		if err != nil {
 			return err
 		}
-		if err := g.withBackoff(image, s, func() error { return g.setAsideDifferences(ctx, s, c.disk, source, agreed) }); err != nil {
+		if err := g.withBackoff(s, func() error { return g.setAsideDifferences(ctx, s, c.disk, source, agreed) }); err != nil {
 			return err
 		}
 	}
@@ -221,20 +220,17 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 }
 
 // setAsideSuffix handles the end of a log that has other epochs than the leader's, and returns where that begins.
-func (g *removalGuard) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
+func (g *removalGuard) setAsideSuffix(ctx context.Context, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
 	d, diverges, err := source.Diverges(ctx, s.history())
 	if err != nil || !diverges {
 		return s.leader.End, err
 	}
-	request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
+	request, needed := s.request(d, open != nil && open.State.HighWatermark > d.From)
 	if !needed && open != nil && open.State.LeaderOnlyEnd > d.From {
 		request.Reason, request.Accepted, needed = salvage.ReasonUnreplicated, true, true
 	}
 	if !needed {
 		return d.From, nil
-	}
-	if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
-		return 0, fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 	}
 	_, err = g.salvage.Store.Add(ctx, disk, request, source)
 	return d.From, err
@@ -242,7 +238,7 @@ func (g *removalGuard) setAsideSuffix(ctx context.Context, image *meta.Image, s 
 
 // request decides about records that the leader lacks. Those that an ordinary failover would have truncated raise no
 // alarm: a reassigned replica drops them, and a refill keeps them as an accepted loss.
-func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed bool) (r salvage.Request, needed bool) {
+func (s *suspect) request(d salvage.Divergence, committed bool) (r salvage.Request, needed bool) {
 	p := s.partition
 	r = salvage.Request{
 		Topic: s.topic.Name, TopicID: s.topic.ID, Partition: p.ID, Log: s.log, From: d.From, Final: true,
@@ -253,7 +249,7 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 	if s.origin.Standing != meta.StandingReplaced {
 		return r, mayBeCommitted || s.origin.Standing == meta.StandingDisputed
 	}
-	if r.Reason = salvage.ReasonRefill; !mayBeCommitted && image.Finalized(meta.FeatureSalvage) {
+	if r.Reason = salvage.ReasonRefill; !mayBeCommitted {
 		r.Reason, r.Accepted = salvage.ReasonUncommitted, true
 	}
 	return r, true

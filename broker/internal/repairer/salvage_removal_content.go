@@ -87,28 +87,27 @@ const (
 	comparisonPauseMax = 30 * time.Minute
 )
 
-// failedComparison stands until retryAt, a new leader epoch, or the end of an upgrade.
+// failedComparison stands until retryAt or a new leader epoch.
 type failedComparison struct {
 	err         error
 	retryAt     time.Time
 	leaderEpoch int32
-	finalized   bool
 }
 
 // withBackoff keeps a held log from being read continuously, which would also delay the removal of other logs.
-func (g *removalGuard) withBackoff(image *meta.Image, s *suspect, compare func() error) error {
+func (g *removalGuard) withBackoff(s *suspect, compare func() error) error {
 	g.mu.Lock()
 	last := g.failed[s.log]
 	g.mu.Unlock()
-	began, finalized := time.Now(), image.Finalized(meta.FeatureSalvage)
-	if began.Before(last.retryAt) && last.leaderEpoch == s.partition.LeaderEpoch && last.finalized == finalized {
+	began := time.Now()
+	if began.Before(last.retryAt) && last.leaderEpoch == s.partition.LeaderEpoch {
 		return last.err
 	}
 	err := compare()
 	if err != nil {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.failed[s.log] = failedComparison{err, time.Now().Add(min(comparisonBackoff*time.Since(began), comparisonPauseMax)), s.partition.LeaderEpoch, finalized}
+		g.failed[s.log] = failedComparison{err, time.Now().Add(min(comparisonBackoff*time.Since(began), comparisonPauseMax)), s.partition.LeaderEpoch}
 	}
 	return err
 }
@@ -128,9 +127,6 @@ func (g *removalGuard) setAsideDifferences(ctx context.Context, s *suspect, disk
 		return err
 	}
 	for _, d := range append(found, mislabeled...) {
-		if image := g.Image(); !image.Finalized(meta.FeatureSalvage) {
-			return fmt.Errorf("the leader has other records at offset %d: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
-		}
 		request := salvage.Request{Topic: s.topic.Name, TopicID: s.topic.ID, Partition: s.partition.ID, Log: s.log, From: d.From,
 			Reason: d.reason(salvage.ReasonRemovedReplica), Accepted: d.accepted, Final: true}
 		if s.origin.Standing == meta.StandingReplaced {
