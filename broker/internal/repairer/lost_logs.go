@@ -314,9 +314,6 @@ func (l *LostLogs) Accept(ctx context.Context, r lostlogs.Request) (response los
 		return response, err
 	}
 	image := l.Image()
-	if err := image.RequireFeature(meta.FeatureLostLogs); err != nil {
-		return response, err
-	}
 	for _, name := range r.Topics {
 		if _, exists := image.Topic(name); !exists {
 			return response, fmt.Errorf("%w: %s", meta.ErrUnknownTopic, name)
