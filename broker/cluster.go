@@ -56,7 +56,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.node.RealEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
 		},
 		Disks: diskHealth(b.node.RealEngine.Disks), Repairable: b.repair.Damage.MayReplace, SetAside: b.repair.Salvage.SetAside, Deletable: b.repair.Deletions.Deletable,
-	}, replication.WorkerCount(image, len(b.node.RealEngine.Metrics().Shards)), b.options.Cluster.Dial))
+	}, replication.WorkerCount(len(b.node.RealEngine.Metrics().Shards)), b.options.Cluster.Dial))
 	b.node.Background.Go(b.electUncleanWhereEnabled)
 	b.node.Background.Go(b.runElector)
 	return nil

@@ -17,7 +17,7 @@ import (
 //   - compared open (outside the ISR): as open, with the offset and checksums of a record of its last epoch,
 //     at first the last one.
 //   - progress: its start, durable end and cleaned offset, and whether its disk is writable.
-//   - route (level 3): the workers at both ends, as the first entry of a link.
+//   - route: the workers at both ends, as the first entry of a link.
 //
 // A leader sends these:
 //
@@ -27,7 +27,7 @@ import (
 //   - differs: it has another record at the compared offset. The follower disputes its last epoch.
 //   - lacks: it has no record there, where its next one may be, and whether its log is from another metadata history.
 //     The follower searches its last epoch from the beginning, in up to 64 steps.
-//   - misrouted (level 3): another worker owns the partition, and how many there are. Until then a follower assumes
+//   - misrouted: another worker owns the partition, and how many there are. Until then a follower assumes
 //     that the leader has as many as itself.
 //
 // Either sends close: the cursor is void, and the follower opens another. The frames in testdata have every entry.
@@ -46,7 +46,7 @@ const (
 	kindOpenCompared // follower: as kindOpen, with the fingerprint of its record at start
 	kindDiffers      // leader: it has another record there; the cursor is void
 	kindLacks        // leader: it has no record from there up to start, and doubts its epochs below epoch; the cursor is void
-	// The next kinds need meta.FeatureParallelReplication.
+
 	kindRoute     // follower: the first entry of a link from its worker start to the leader's worker end
 	kindMisrouted // leader: it has end workers, and another one owns the partition; the cursor is void
 )

@@ -2,8 +2,8 @@ package replication
 
 import "cmp"
 
-// Route names the workers at the ends of a link. The zero value is not sent, so a link between brokers with one worker
-// each has the format of older releases.
+// Route names the workers at the ends of a link. The zero value is not sent: a link that begins without a route
+// connects the first workers.
 type Route struct{ follower, leader int }
 
 // Route returns the route that the first frame of a follower names.

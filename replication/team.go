@@ -12,13 +12,8 @@ import (
 // WorkersMax is the most Nodes that a broker runs. It bounds the connections between two brokers.
 const WorkersMax = 32
 
-// WorkerCount returns how many Nodes a broker runs that starts with image. Older releases expect a single link.
-func WorkerCount(image *meta.Image, shards int) int {
-	if !image.Finalized(meta.FeatureParallelReplication) {
-		return 1
-	}
-	return min(shards, WorkersMax)
-}
+// WorkerCount returns how many Nodes a broker runs.
+func WorkerCount(shards int) int { return min(shards, WorkersMax) }
 
 // WorkerOf returns which of a broker's Nodes owns a partition. It is part of the peer protocol.
 //

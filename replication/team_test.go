@@ -88,7 +88,7 @@ func TestASingleWorkerSendsNoRoute(t *testing.T) {
 	n := NewNode(Options{Dial: func(*Link) Conn { return new(pipe) }})
 	p := &partition{node: n, key: partitionKey{id: 1}, meta: &meta.Partition{Leader: 2}}
 	if link := n.linkTo(2, p.routeToLeader()); link.out != nil {
-		t.Errorf("an older release would get %+v", link.out.entries)
+		t.Errorf("the link begins with %+v", link.out.entries)
 	}
 }
 

@@ -26,7 +26,7 @@ var replicationMetrics = []metric{
 		func(s *sample) float64 { return float64(s.replication.Followers) }},
 	{"replication_lag_max", "Largest follower lag in offsets, over the partitions led by this broker (Kafka: MaxLag).", gauge,
 		func(s *sample) float64 { return float64(s.replication.LagMax) }},
-	{"replication_workers", "Replication workers: one per shard, or one if the broker started below feature level 3.", gauge,
+	{"replication_workers", "Replication workers: one per shard.", gauge,
 		func(s *sample) float64 { return float64(s.replication.Workers) }},
 	{"fetch_same_rack_bytes_total", "Batch bytes sent to consumers whose client.rack is this broker's rack.", counter,
 		func(s *sample) float64 { return float64(s.sameRackBytes) }},

@@ -42,7 +42,7 @@ func (p *process) serve(epoch int64) {
 		WakeFromShard: func(uint64) {},
 		Disk:          func() replication.DiskHealth { return replication.DiskHealth{Stalled: w.now < p.diskStall} },
 	}
-	for range replication.WorkerCount(p.quorum.Image(), []int{1, 8, 2, 8, 3}[epoch%5]) {
+	for range replication.WorkerCount([]int{1, 8, 2, 8, 3}[epoch%5]) {
 		p.nodes = append(p.nodes, replication.NewNode(options))
 	}
 	if replication.Divide(p.nodes); p.id%2 == 1 { // the others behave like shards that are too busy
