@@ -30,7 +30,7 @@ func (s *txnScenario) takeDecisions(c *coordinator) {
 // historyOf takes the priors of one partition.
 func (s *txnScenario) historyOf(epoch int16, priors []txn.Prior) *engine.TxnHistory {
 	switch {
-	case s.now < s.historyFrom:
+	case s.withoutHistory:
 		return nil
 	case priors == nil:
 		return &engine.TxnHistory{Epoch: epoch}

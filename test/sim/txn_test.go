@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -35,8 +34,8 @@ type txnScenario struct {
 	transactions []*transaction
 	owners       map[string]*transaction // by batch payload
 	decided      map[int64]int32         // the last serial number, by producer id
-	// historyFrom is when meta.FeatureLostMarkers is finalized.
-	historyFrom time.Duration
+	// withoutHistory turns off the check for lost markers, which would mask the planted bugs.
+	withoutHistory bool
 
 	crashStep commitStep
 	victims   []*history // whose leaders crash
@@ -64,10 +63,7 @@ func runTransactions(t *testing.T, seed uint64, hunted invariant) *world {
 		world: w, data: all[:2], state: all[2], owners: make(map[string]*transaction),
 		crashStep: commitStep(plan / 4), victims: [][]*history{all[:1], all[1:2], all[2:], all}[plan%4], crashFrom: w.upTo(5 * time.Second),
 	}
-	s.decided, s.historyFrom = map[int64]int32{}, time.Duration(seed%3)*5*time.Second
-	if hunted != "" {
-		s.historyFrom = math.MaxInt64 // its checks would mask the planted bugs
-	}
+	s.decided, s.withoutHistory = map[int64]int32{}, hunted != ""
 	s.state.newMachine = s.newMachine
 	old, current := s.startClient("old", false), s.startClient("current", true)
 	w.repeat(200*ms, s.consume)
