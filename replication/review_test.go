@@ -252,6 +252,27 @@ func TestReplicaThatCannotSetAsideStaysDisputed(t *testing.T) {
 	r.expectSalvage("3: b=2 accepted")
 }
 
+// An older release has elected a restored replica in the absence of broker 3, which has the only copy of b.
+func TestUncomparedReplicaIsReviewedAfterTheRaise(t *testing.T) {
+	r := withElectors(newRigAt(t, meta.LevelRecovery, engine.LogConfig{}, nil), meta.LevelRecovery)
+	r.loseAllAndRestore(false, 1, 2)
+	r.start(1)
+	r.start(2)
+	r.commit(meta.ApplySurvey{Verdicts: []meta.Verdict{{
+		Topic: r.topic().ID, PartitionEpoch: r.partition().PartitionEpoch, Op: meta.VerdictElect, Broker: 2, BrokerEpoch: r.epochOf(2),
+		LeaderEpoch: r.partition().LeaderEpoch + epochSkipMin, Uncompared: []int32{3},
+	}}})
+	r.commit(meta.RaiseLevel{Level: meta.LevelFloor})
+	if _, reviewed := r.partition().Review(3); !reviewed {
+		t.Fatalf("%+v", *r.partition())
+	}
+	r.startUntil(twoInSync)
+	r.produce(plain("c", "3"))
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "c=3")
+	r.expectSalvage("3: b=2")
+}
+
 func TestUncleanElectionSetsAsideWithConsent(t *testing.T) {
 	r := newReviewRig(t, "2")
 	r.loseAllAndRestore(false, 1)

@@ -71,9 +71,13 @@ func (p *pipe) Send(f *Frame) {
 func (p *pipe) Close() { p.closed, p.back.closed = true, true }
 
 func newRig(t *testing.T, config engine.LogConfig, configs map[string]string) *rig {
+	return newRigAt(t, meta.LevelFloor, config, configs)
+}
+
+func newRigAt(t *testing.T, level meta.FeatureLevel, config engine.LogConfig, configs map[string]string) *rig {
 	r := &rig{T: t, image: meta.NewImage(), config: config, settings: Settings{LagMax: 3 * time.Second}}
 	r.commit(meta.FormatCluster{ClusterID: "AAAAAAAAAAAAAAAAAAAAAg"})
-	r.commit(meta.RaiseLevel{Level: meta.LevelFloor})
+	r.commit(meta.RaiseLevel{Level: level})
 	for id := int32(1); id <= 3; id++ {
 		r.hosts[id] = &host{id: id, disk: crash.New(crash.Options{Seed: uint64(id)})}
 		r.commit(meta.JoinCluster{ID: id, DirectoryID: [16]byte{byte(id)}, PeerAddress: fmt.Sprint("peer:", id), Voters: 3})
