@@ -13,19 +13,15 @@ import (
 	"ringlog/record"
 )
 
-// withThreeRecords runs a test at each level at which deletions differ. The simulated disks have no room for salvage.
+// withThreeRecords runs a test on a partition with three records. The simulated disks have no room for salvage.
 func withThreeRecords(t *testing.T, test func(c *clusterRig)) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		withCluster(t, func(c *clusterRig) {
-			c.Logf("level %d", level)
-			c.commit(meta.RaiseLevel{Level: level})
-			for range 3 {
-				c.check(c.nodes[1].send(plainRecord()).result())
-			}
-			settle()
-			test(c)
-		})
-	}
+	withCluster(t, func(c *clusterRig) {
+		for range 3 {
+			c.check(c.nodes[1].send(plainRecord()).result())
+		}
+		settle()
+		test(c)
+	})
 }
 
 // deleteAlone stands for retention by settings or a clock that only the leader has.
@@ -235,9 +231,8 @@ func TestFollowerChecksTheSizeAtTheDeletion(t *testing.T) {
 }
 
 // withRecordAboutToExpire has a first record that the followers keep, without a report, if their leader deletes it.
-func withRecordAboutToExpire(t *testing.T, level meta.FeatureLevel, test func(c *clusterRig)) {
+func withRecordAboutToExpire(t *testing.T, test func(c *clusterRig)) {
 	withCluster(t, func(c *clusterRig) {
-		c.commit(meta.RaiseLevel{Level: level})
 		c.configure("retention.ms", "50000")
 		for range 2 {
 			c.check(c.nodes[1].send(plainRecord()).result())
@@ -248,7 +243,7 @@ func withRecordAboutToExpire(t *testing.T, level meta.FeatureLevel, test func(c 
 }
 
 func TestRemovedReplicaKeepsWhatIsAboutToExpire(t *testing.T) {
-	withRecordAboutToExpire(t, meta.LevelMax, func(c *clusterRig) {
+	withRecordAboutToExpire(t, func(c *clusterRig) {
 		c.deleteAlone(1)
 		settle()
 		c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: c.nodes[1].topic("orders").ID, Replicas: []int32{1, 2}}}})

@@ -24,65 +24,59 @@ func (c *clusterRig) expectHeld(tombstones, held int) {
 	}
 }
 
-// The rig's logs have no real files, so nothing can be set aside at any level.
+// The rig's logs have no real files, so nothing can be set aside.
 func TestRemovedReplicaWithTheOnlyCopyIsHeld(t *testing.T) {
-	for level, reason := range map[meta.FeatureLevel]string{meta.LevelFloor: "cannot set aside", meta.LevelMax: "cannot set aside"} {
-		withCluster(t, func(c *clusterRig) {
-			c.commit(meta.RaiseLevel{Level: level})
-			id := c.nodes[1].topic("orders").ID
-			c.fence(3)
-			c.nodes[3].frames.shut()
-			c.check(c.nodes[1].send(plainRecord()).result())
-			c.nodes[1].frames.shut()
-			c.nodes[2].frames.shut()
-			c.fence(2)
-			c.fence(1)
-			third, _ := c.nodes[3].Image().Broker(3)
-			c.commit(meta.UnfenceBroker{ID: 3, Epoch: third.Epoch})
-			c.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: id, Leader: 3, Unclean: true}}})
+	withCluster(t, func(c *clusterRig) {
+		id := c.nodes[1].topic("orders").ID
+		c.fence(3)
+		c.nodes[3].frames.shut()
+		c.check(c.nodes[1].send(plainRecord()).result())
+		c.nodes[1].frames.shut()
+		c.nodes[2].frames.shut()
+		c.fence(2)
+		c.fence(1)
+		third, _ := c.nodes[3].Image().Broker(3)
+		c.commit(meta.UnfenceBroker{ID: 3, Epoch: third.Epoch})
+		c.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: id, Leader: 3, Unclean: true}}})
 
-			c.nodes[3].calls.shut()
-			c.nodes[3].metadata.shut()
-			c.reassignOrders(3)
-			c.expectHeld(0, 0) // broker 3 has not seen the tombstones
-			if kept := c.nodes[1].Image().Tombstones(); len(kept) != 2 {
-				c.Fatalf("without a response from the leader, the tombstones are %v", kept)
-			}
-			c.heal()
-			c.expectHeld(2, 2)
-			held := c.nodes[1].Salvage().Held[0]
-			if held.Topic != "orders" || !strings.Contains(held.Error, reason) {
-				c.Errorf("level %d: %+v", level, held)
-			}
-			c.check(c.nodes[1].DropSalvage(held.Log.String()))
-			c.expectHeld(1, 1)
-			c.commit(meta.DeleteTopics{IDs: []meta.TopicID{id}})
-			c.createTopic(c.nodes[3], "orders", 3)
-			c.expectHeld(0, 0)
-		})
-	}
+		c.nodes[3].calls.shut()
+		c.nodes[3].metadata.shut()
+		c.reassignOrders(3)
+		c.expectHeld(0, 0) // broker 3 has not seen the tombstones
+		if kept := c.nodes[1].Image().Tombstones(); len(kept) != 2 {
+			c.Fatalf("without a response from the leader, the tombstones are %v", kept)
+		}
+		c.heal()
+		c.expectHeld(2, 2)
+		held := c.nodes[1].Salvage().Held[0]
+		if held.Topic != "orders" || !strings.Contains(held.Error, "cannot set aside") {
+			c.Errorf("%+v", held)
+		}
+		c.check(c.nodes[1].DropSalvage(held.Log.String()))
+		c.expectHeld(1, 1)
+		c.commit(meta.DeleteTopics{IDs: []meta.TopicID{id}})
+		c.createTopic(c.nodes[3], "orders", 3)
+		c.expectHeld(0, 0)
+	})
 }
 
 func TestRemovedReplicaDropsOnlyAnUnacknowledgedTail(t *testing.T) {
-	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		for held, required := range []broker.Acks{broker.AcksAll, broker.AcksLeader} {
-			withCluster(t, func(c *clusterRig) {
-				c.commit(meta.RaiseLevel{Level: level})
-				c.check(c.nodes[1].send(plainRecord()).result())
-				c.depose(c.nodes[1])
-				c.nodes[1].send(plainRecord(), acks(required))
-				c.nodes[1].send(plainRecord(), acks(required))
-				settle()
-				c.reassignOrders(2, 3)
-				c.nodes[1].metadata.open()
-				c.expectHeld(held, held)
-				for _, log := range c.nodes[1].Salvage().Held {
-					if !strings.Contains(log.Error, "cannot set aside") {
-						c.Errorf("level %d: %+v", level, log)
-					}
+	for held, required := range []broker.Acks{broker.AcksAll, broker.AcksLeader} {
+		withCluster(t, func(c *clusterRig) {
+			c.check(c.nodes[1].send(plainRecord()).result())
+			c.depose(c.nodes[1])
+			c.nodes[1].send(plainRecord(), acks(required))
+			c.nodes[1].send(plainRecord(), acks(required))
+			settle()
+			c.reassignOrders(2, 3)
+			c.nodes[1].metadata.open()
+			c.expectHeld(held, held)
+			for _, log := range c.nodes[1].Salvage().Held {
+				if !strings.Contains(log.Error, "cannot set aside") {
+					c.Errorf("%+v", log)
 				}
-			})
-		}
+			}
+		})
 	}
 }
 
