@@ -18,8 +18,6 @@ type QuorumStatus struct {
 	Matched map[int32]uint64
 	// Silent are the dedicated controllers that do not respond, although they are not fenced.
 	Silent []int32
-	// PendingSettings are those of each dedicated controller that brokers can inherit once the upgrade is finalized.
-	PendingSettings map[int32]map[string]string
 }
 
 // Quorum describes the metadata quorum; ok is false when there is none to describe.
@@ -32,7 +30,6 @@ func (b *Broker) Quorum() (status QuorumStatus, ok bool) {
 
 // Roles describes the members that are not both broker and controller.
 func (q *QuorumStatus) Roles(image *meta.Image) (roles adminwire.Roles) {
-	roles.PendingSettings = q.PendingSettings
 	for _, m := range image.MembersWith(meta.RoleBroker) {
 		roles.BrokersOnly = append(roles.BrokersOnly, m.ID)
 	}
