@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestCutWithJournal and its twin check the contract of docs/durability.md against power cuts, on the kernel's own
-// file systems. Scenarios 1, 3, 4, 5, 7, 9, 11, 16, 17 and 35 of docs/internals/testing.md.
+// file systems. Scenarios 1, 3, 4, 5, 7, 9, 11, 16, 17 and 35 of test/README.md.
 func TestCutWithJournal(t *testing.T) { testCuts(t, 1<<20) }
 
 func TestCutWithoutJournal(t *testing.T) { testCuts(t, 0) }

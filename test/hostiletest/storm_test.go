@@ -47,7 +47,7 @@ func createVictim(t *testing.T, address string) author {
 
 // TestStorm: 20,000 spoiled requests of every API and version, and 10,000 connections that begin and do not
 // go on, beside a healthy producer and consumer. Afterwards the broker is alive and within its memory, and
-// the healthy clients have every record once. Scenarios 51 to 53 of docs/internals/testing.md.
+// the healthy clients have every record once. Scenarios 51 to 53 of test/README.md.
 func TestStorm(t *testing.T) {
 	frames, halfOpen := *framesFlag, *halfOpenFlag
 	if raceDetector {

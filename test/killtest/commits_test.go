@@ -33,7 +33,7 @@ type committer struct {
 }
 
 // TestKillKeepsCommittedOffsets kills the broker while groups commit: an offset that was
-// acknowledged never falls back (scenario 49 of docs/internals/testing.md).
+// acknowledged never falls back (scenario 49 of test/README.md).
 func TestKillKeepsCommittedOffsets(t *testing.T) {
 	t.Parallel()
 	seed := *seedFlag

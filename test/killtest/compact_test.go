@@ -35,7 +35,7 @@ func compacted() *subject {
 
 // TestKillWhileCompacting kills the broker while it compacts all the time: a reader from offset 0 ends with the
 // newest value of every key, what was deleted stays deleted, and retries of what was compacted meanwhile are stored
-// once. Scenarios 16 and 35 of docs/internals/testing.md.
+// once. Scenarios 16 and 35 of test/README.md.
 func TestKillWhileCompacting(t *testing.T) {
 	t.Parallel()
 	seed := *seedFlag

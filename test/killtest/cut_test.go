@@ -25,7 +25,7 @@ import (
 	"ringlog/test/kit/volume"
 )
 
-// TestCut plays scenarios 1, 3, 4, 5, 7, 16, 30, 35 and 49 of docs/internals/testing.md.
+// TestCut plays scenarios 1, 3, 4, 5, 7, 16, 30, 35 and 49 of test/README.md.
 func TestCut(t *testing.T) {
 	loopfs.RunCuts(t, *seedFlag, func(t *testing.T, disk *loopfs.Disk) {
 		b := newBlackout(t, disk)

@@ -26,7 +26,7 @@ import (
 )
 
 // TestFullDisk fills a file system and lets a broker work on it. Scenario 14 of
-// docs/internals/testing.md: produces are refused in a way that clients try again, fetches,
+// test/README.md: produces are refused in a way that clients try again, fetches,
 // deletions, stops, kills and starts go on as before, and when there is space again
 // the refused producers go on by themselves.
 func TestFullDisk(t *testing.T) {

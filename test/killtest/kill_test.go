@@ -45,7 +45,7 @@ func TestKillOnThePortableDisk(t *testing.T) {
 
 // TestKillManyPartitions kills what commits of many partitions share: with the
 // journal, which is small so that it goes round and is trimmed between two kills,
-// and without it. Scenarios 16, 17 and 35 of docs/internals/testing.md.
+// and without it. Scenarios 16, 17 and 35 of test/README.md.
 func TestKillManyPartitions(t *testing.T) {
 	t.Parallel()
 	if ringlogtest.RingRefused() {

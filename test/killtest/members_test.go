@@ -49,7 +49,7 @@ type crewMember struct {
 
 // TestKillWithMembers kills the broker while members of two groups, one of each protocol, join, leave and vanish without a
 // word, and their topics get more partitions: no committed offset falls back or is lost, and when it is quiet each
-// group settles with whoever is there and has consumed everything. Scenario 49 of docs/internals/testing.md.
+// group settles with whoever is there and has consumed everything. Scenario 49 of test/README.md.
 func TestKillWithMembers(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()

@@ -12,7 +12,7 @@ import (
 const (
 	enginePage       = "docs/internals/engine.md"
 	dependenciesPage = "docs/dependencies.md"
-	testingPage      = "docs/internals/testing.md"
+	scenariosPage    = "test/README.md"
 	blackBoxPage     = "test/blackbox/README.md"
 )
 

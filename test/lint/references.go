@@ -17,7 +17,7 @@ type numbered struct {
 var numberedLists = []numbered{
 	{enginePage, regexp.MustCompile(`^(\d+)\. `), regexp.MustCompile(`(?i)\brules? ((?:\d+|,| |to|and)+)`)},
 	{blackBoxPage, regexp.MustCompile(`^\| (\d+) \|`), regexp.MustCompile(`(?i)\bblack-box ((?:\d+|,| |to|and)+)`)},
-	{testingPage, regexp.MustCompile(`^\| (\d+) \|`), regexp.MustCompile(`(?i)\bscenarios? ((?:\d+|,| |to|and)+)`)},
+	{scenariosPage, regexp.MustCompile(`^\| (\d+) \|`), regexp.MustCompile(`(?i)\bscenarios? ((?:\d+|,| |to|and)+)`)},
 }
 
 // elsewhere is how a comment calls an item of a list that no page of ours has.

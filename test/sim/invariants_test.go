@@ -2,7 +2,7 @@ package sim
 
 import "fmt"
 
-// invariant names a row of the table in docs/internals/testing.md.
+// invariant names a row of the table in README.md.
 type invariant string
 
 const (
