@@ -57,6 +57,20 @@ func (r *aloneReplica) Replay(record.Batch) {
 
 func (r *aloneReplica) Missed() { r.missed++ }
 
+func (*aloneReplica) SetMirroredBelow(int32)        {}
+func (*aloneReplica) Transactions() TransactionView { return nil } // it emits no EffectUnstable
+func (*aloneReplica) ForgetAborted(int64)           {}
+func (*aloneReplica) Freeze() FrozenState           { return nil }
+func (*aloneReplica) Sweep(int64) int               { return 0 }
+func (*aloneReplica) Fork() Replica                 { return new(aloneReplica) }
+
+func (r *aloneReplica) Adopt(fork Replica) {
+	from := fork.(*aloneReplica)
+	r.batches, r.restored = from.batches, from.restored
+	r.replayed += from.replayed
+	r.missed += from.missed
+}
+
 func (r *aloneReplica) Step(_ int64, event *Event, effects []Effect) []Effect {
 	f := event.Frontiers
 	switch event.Kind {

@@ -67,9 +67,7 @@ func (l *Log) UnstableSince() int64 { return l.published.unstableMillis.Load() }
 
 // setUnstable carries out EffectUnstable.
 func (l *Log) setUnstable(offset int64) {
-	if index, ok := l.replica.(TransactionIndex); ok {
-		l.published.transactions.Store(new(index.Transactions()))
-	}
+	l.published.transactions.Store(new(l.replica.Transactions()))
 	if offset < 0 {
 		l.published.unstableMillis.Store(0)
 	} else if !l.hasUnstable || offset != l.unstable {

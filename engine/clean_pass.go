@@ -97,9 +97,7 @@ func (p *cleanPass) run(j *job) error {
 	if err := p.cleanAll(of, segments, of.Chosen(d, rules.End), rules); err != nil {
 		return err
 	}
-	if index, ok := l.replica.(TransactionIndex); ok {
-		index.ForgetAborted(rules.Transactions.ExpiredEnd)
-	}
+	l.replica.ForgetAborted(rules.Transactions.ExpiredEnd)
 	return p.record(rules.End)
 }
 

@@ -87,7 +87,7 @@ func (l *Log) epochEnd(epoch int32) (largest int32, end int64) {
 func (l *Log) configure(config LogConfig) {
 	was := l.config
 	l.config, l.space.lookAt = config.withDefaults(), 0
-	l.configureMirror()
+	l.replica.SetMirroredBelow(l.config.MirroredBelow)
 	if l.config.Compact {
 		l.shard.cleaner.arm()
 	}

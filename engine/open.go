@@ -51,7 +51,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	}
 	l.acceptsEnd = spec.acceptEnd
 	l.topic = topicMeter(spec.Label)
-	l.configureMirror()
+	l.replica.SetMirroredBelow(l.config.MirroredBelow)
 	l.meta = pair{directory: l.directory, name: segment.ManifestName}
 	began := s.options.Monotonic()
 	l.jobs++
@@ -75,9 +75,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		s.openedBefore[l.id] = true
 		l.closed = fmt.Errorf("%w: %s", ErrClosed, l.label)
 		l.giveUp(j)
-		if _, large := l.replica.(LargeReplica); large {
-			_ = l.replica.Restore(nil) // frees what it has loaded, because it gets no EventClosing
-		}
+		_ = l.replica.Restore(nil) // frees what it has loaded, because it gets no EventClosing
 		return nil, fmt.Errorf("engine: open %s (%s): %w", l.label, l.id, err)
 	}
 	if s.volume.err() == nil { // otherwise another copy of the disk may be mounted next

@@ -18,14 +18,6 @@ const (
 	replayRoundsMax = 16
 )
 
-// ForkableReplica is a Replica whose side state can be rebuilt while it is in use.
-type ForkableReplica interface {
-	// Fork returns a new replica with the same settings, which gets only Restore, Replay and Missed.
-	Fork() Replica
-	// Adopt takes the side state of a fork that has been shown the whole log. EventTruncated follows.
-	Adopt(fork Replica)
-}
-
 // forkedReplay is a replay into a fork that has reached the offset next.
 type forkedReplay struct {
 	recovery
@@ -44,11 +36,10 @@ func (l *Log) expose(offset int64) {
 // replayAhead replays most of the log into a fork. It returns nil if that is not needed or was not possible.
 func (r *repair) replayAhead() *forkedReplay {
 	l, j := r.log, r.job
-	forkable, ok := l.replica.(ForkableReplica)
-	if !l.repair.stale || !ok {
+	if !l.repair.stale {
 		return nil
 	}
-	x := &forkedReplay{recovery: recovery{log: l}, replica: forkable.Fork(), next: -1}
+	x := &forkedReplay{recovery: recovery{log: l}, replica: l.replica.Fork(), next: -1}
 	for _, offset := range slices.Backward(slices.Clone(l.side.snapshots)) {
 		if !x.outdated(offset) && l.restoreTo(j, x.replica, offset) {
 			x.next = offset
@@ -137,7 +128,7 @@ func (r *repair) finishReplay(x *forkedReplay) error {
 					return err
 				}
 			}
-			l.replica.(ForkableReplica).Adopt(x.replica)
+			l.replica.Adopt(x.replica)
 			l.side.missedBelow = x.missedBelow
 			return nil
 		})

@@ -36,6 +36,30 @@ type Replica interface {
 	// which it returns. nowMillis is wall-clock time. event is valid during the
 	// call only; effects belong to the engine.
 	Step(nowMillis int64, event *Event, effects []Effect) []Effect
+
+	// SetMirroredBelow passes LogConfig.MirroredBelow. It is called before Restore, and again with each new configuration.
+	SetMirroredBelow(epoch int32)
+
+	// Transactions returns the view that the engine publishes with each EffectUnstable.
+	Transactions() TransactionView
+
+	// ForgetAborted drops the aborted transactions whose markers are below offset.
+	ForgetAborted(offset int64)
+
+	// Fork returns a new replica with the same settings, in which the side state is rebuilt while this one is in use.
+	// The fork gets only Restore, Replay and Missed.
+	Fork() Replica
+
+	// Adopt takes the side state of a fork that has been shown the whole log. EventTruncated follows.
+	Adopt(fork Replica)
+
+	// Freeze returns the current side state, or nil if that is small enough to be read on the shard.
+	Freeze() FrozenState
+
+	// Sweep frees a bounded number of entries that have expired or exceed their memory, and returns that number.
+	// It is called periodically, also on an idle log, and may be called while the log is recovered.
+	// nowMillis is 0 while expiry is paused.
+	Sweep(nowMillis int64) (freed int)
 }
 
 // EventKind says what an Event tells a Replica.

@@ -16,27 +16,10 @@ const (
 	sweepPause   = 50 * time.Millisecond
 )
 
-// LargeReplica is a Replica whose side state can grow large.
-type LargeReplica interface {
-	// Freeze returns the current side state, or nil if that is small enough to be read on the shard.
-	Freeze() FrozenState
-	// Sweep frees a bounded number of entries that have expired or exceed their memory, and returns that number.
-	// It is called periodically, also on an idle log, and may be called while the log is recovered.
-	// nowMillis is 0 while expiry is paused.
-	Sweep(nowMillis int64) (freed int)
-}
-
 // FrozenState is immutable, and any goroutine may read it. Its methods are those of Replica.
 type FrozenState interface {
 	AppendSnapshot(dst []byte) []byte
 	Remembered(nowMillis int64, offsets []int64) []int64
-}
-
-func (l *Log) freeze() FrozenState {
-	if large, ok := l.replica.(LargeReplica); ok {
-		return large.Freeze()
-	}
-	return nil
 }
 
 // capturedState is a replica's side state at one moment: frozen if it is large, otherwise already encoded.
@@ -46,7 +29,7 @@ type capturedState struct {
 }
 
 func (l *Log) captureState() capturedState {
-	if frozen := l.freeze(); frozen != nil {
+	if frozen := l.replica.Freeze(); frozen != nil {
 		return capturedState{frozen: frozen}
 	}
 	return capturedState{encoded: l.replica.AppendSnapshot(nil)}
@@ -61,7 +44,7 @@ func (c capturedState) encode() []byte {
 
 // rememberedBatches returns Replica.Remembered in ascending order.
 func (l *Log) rememberedBatches(j *job) (offsets []int64, err error) {
-	nowMillis, frozen := j.shard.expiryMillis(), l.freeze()
+	nowMillis, frozen := j.shard.expiryMillis(), l.replica.Freeze()
 	if frozen == nil {
 		offsets = l.replica.Remembered(nowMillis, nil)
 		slices.Sort(offsets)
@@ -77,22 +60,21 @@ func (l *Log) rememberedBatches(j *job) (offsets []int64, err error) {
 
 // restoreState is Replica.Restore, off the shard if the snapshot is large.
 func (j *job) restoreState(replica Replica, snapshot []byte) error {
-	forkable, ok := replica.(ForkableReplica)
-	if _, large := replica.(LargeReplica); !ok || !large || len(snapshot) <= restoreInlineBytesMax {
+	if len(snapshot) <= restoreInlineBytesMax {
 		return replica.Restore(snapshot)
 	}
-	fork := forkable.Fork()
+	fork := replica.Fork()
 	err := j.offload(func() error { return fork.Restore(snapshot) })
 	if err == nil {
-		forkable.Adopt(fork)
+		replica.Adopt(fork)
 	}
 	return err
 }
 
-// sweep takes one step of LargeReplica.Sweep.
+// sweep takes one step of Replica.Sweep.
 func (l *Log) sweep() (freed int) {
-	if large, ok := l.replica.(LargeReplica); ok && !l.cut.active {
-		freed = large.Sweep(l.shard.expiryMillis())
+	if !l.cut.active {
+		freed = l.replica.Sweep(l.shard.expiryMillis())
 		l.noteSwept(freed)
 	}
 	return freed

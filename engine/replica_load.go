@@ -9,7 +9,7 @@ import (
 // at once. Two things keep the heap bounded:
 //
 //   - A snapshot is read whole, so the logs of a disk take turns once those in memory exceed snapshotsHeldBytesMax.
-//   - A LargeReplica limits its own growth while it loads, but it cannot make others yield. So the shard sweeps its logs,
+//   - A Replica limits its own growth while it loads, but it cannot make others yield. So the shard sweeps its logs,
 //     including those that are still opening, after each sweepRestoredBytes of snapshots.
 
 const (

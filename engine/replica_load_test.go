@@ -21,6 +21,9 @@ func (r *loadingReplica) Restore(snapshot []byte) error {
 	return nil
 }
 
+func (r *loadingReplica) Fork() Replica { return r }
+func (*loadingReplica) Adopt(Replica)   {}
+
 // newSavedLargeRig has a log with a large snapshot of offset 1.
 func newSavedLargeRig(t *testing.T) (*rig, *largeReplica) {
 	r, large := newLargeRig(t)

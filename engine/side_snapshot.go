@@ -33,7 +33,7 @@ func (l *Log) savesAtRoll() bool {
 	x := &l.side
 	hasLargeSnapshot := x.snapshotBytes > 0 && x.saved.segment != nil && !x.unsaved
 	isRecent := l.next.total-x.saved.total < snapshotSpacing*x.snapshotBytes
-	return !hasLargeSnapshot || !isRecent || l.config.Compact || l.freeze() == nil
+	return !hasLargeSnapshot || !isRecent || l.config.Compact || l.replica.Freeze() == nil
 }
 
 // noteSwept replaces a snapshot that holds many freed entries. A restart would load them again, and cannot drop them

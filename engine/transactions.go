@@ -20,10 +20,6 @@ type TransactionView interface {
 	Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn
 	// InTransaction reports whether the producer has an open transaction under epoch.
 	InTransaction(producerID int64, epoch int16) bool
-}
-
-// inheritedTransactions is an optional interface of a TransactionView.
-type inheritedTransactions interface {
 	// Inherited reports whether the producer has an open transaction that the present leader has not verified.
 	Inherited(producerID int64) bool
 }
@@ -35,14 +31,6 @@ type TxnHistory struct {
 	// Prior is the serial number of the previous transaction of that epoch in the log, or 0. Unsure makes it an upper bound.
 	Prior  int32
 	Unsure bool
-}
-
-// TransactionIndex is implemented by a Replica that tracks transactions.
-type TransactionIndex interface {
-	// Transactions returns the view that the engine publishes with each EffectUnstable.
-	Transactions() TransactionView
-	// ForgetAborted drops the aborted transactions whose markers are below offset.
-	ForgetAborted(offset int64)
 }
 
 // Aborted appends the aborted transactions that overlap the offsets [from, to). The result is complete between
@@ -65,19 +53,12 @@ func (l *Log) InTransaction(producerID int64, epoch int16) bool {
 // is open. Any goroutine may call it.
 func (l *Log) InheritedTransaction(producerID int64) bool {
 	view := l.published.transactions.Load()
-	if view == nil {
-		return false
-	}
-	open, ok := (*view).(inheritedTransactions)
-	return ok && open.Inherited(producerID)
+	return view != nil && (*view).Inherited(producerID)
 }
 
-// transactionRules returns what compaction needs to resolve transactions, or nil if the replica tracks none.
+// transactionRules returns what compaction needs to resolve transactions.
 // A marker that ends the log stays, as it does in Kafka's active segment: kafka-go has no other way to reach the end.
 func (l *Log) transactionRules() *compact.Transactions {
-	if _, ok := l.replica.(TransactionIndex); !ok {
-		return nil
-	}
 	rules := &compact.Transactions{KeepMarkersFrom: l.next.offset - 1, Aborted: func(batch record.Batch) bool {
 		overlapping := l.Aborted(nil, batch.BaseOffset(), batch.BaseOffset()+1)
 		return slices.ContainsFunc(overlapping, func(a AbortedTxn) bool { return a.ProducerID == batch.ProducerID() })

@@ -53,6 +53,8 @@ type countingReplica struct {
 func (c *countingReplica) Restore(state []byte) error       { c.state = state; return nil }
 func (c *countingReplica) Replay(record.Batch)              { c.state = append(c.state, 0) }
 func (c *countingReplica) AppendSnapshot(dst []byte) []byte { return append(dst, c.state...) }
+func (c *countingReplica) SetMirroredBelow(int32)           {}
+func (c *countingReplica) Sweep(int64) int                  { return 0 }
 func (c *countingReplica) Step(int64, *engine.Event, []engine.Effect) []engine.Effect {
 	return nil
 }

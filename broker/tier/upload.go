@@ -57,9 +57,7 @@ func (r *round) previousState(ctx context.Context, offset int64) (engine.Reset, 
 
 func (r *round) writeSegment(ctx context.Context, source Log, out io.Writer, key string, s *segment, state *engine.Reset) error {
 	w := segmentWriter{out: out, segment: s, epochs: state.Epochs, replica: r.options.NewReplica()}
-	if replica, ok := w.replica.(engine.MirrorReplica); ok {
-		replica.SetMirroredBelow(r.Config.MirroredBelow)
-	}
+	w.replica.SetMirroredBelow(r.Config.MirroredBelow)
 	if err := w.replica.Restore(state.Snapshot); err != nil {
 		return err
 	}
@@ -136,9 +134,7 @@ func (w *segmentWriter) state(nowMillis int64) engine.Reset {
 	at := engine.Frontiers{Start: end, Stable: end, HighWatermark: end, Durable: end, Written: end, Next: end}
 	w.replica.Step(nowMillis, &engine.Event{Kind: engine.EventOpened, Frontiers: at}, nil)
 	w.replica.Step(nowMillis, &engine.Event{Kind: engine.EventStartAdvanced, Frontiers: at}, nil)
-	large, more := w.replica.(engine.LargeReplica)
-	for more { // or every segment would carry the expired producers of all earlier ones
-		more = large.Sweep(nowMillis) > 0
+	for w.replica.Sweep(nowMillis) > 0 { // or every segment would carry the expired producers of all earlier ones
 	}
 	return engine.Reset{Offset: end, Epochs: w.epochs[max(len(w.epochs)-epochsMax, 0):], Snapshot: w.replica.AppendSnapshot(nil)}
 }

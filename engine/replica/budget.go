@@ -30,7 +30,7 @@ type ProducerBudget interface {
 	Evicted(count int)
 }
 
-// Sweep implements engine.LargeReplica. It does nothing without a budget.
+// Sweep implements engine.Replica. It does nothing without a budget.
 func (p *Partition) Sweep(nowMillis int64) int {
 	before := len(p.producers.slots)
 	if p.budget == nil || before+p.charged+len(p.txns.markers) == 0 {

@@ -2,15 +2,13 @@ package replica
 
 import "ringlog/engine"
 
-var _ engine.ForkableReplica = (*Partition)(nil)
-
-// Fork implements engine.ForkableReplica.
+// Fork implements engine.Replica.
 func (p *Partition) Fork() engine.Replica {
 	return &Partition{mirroredBelow: p.mirroredBelow, transactionsMax: p.transactionsMax,
 		producers: newProducerTable(p.producers.producersMax, p.producers.expirationMillis)}
 }
 
-// Adopt implements engine.ForkableReplica. Rejected batches that will come again are still awaited.
+// Adopt implements engine.Replica. Rejected batches that will come again are still awaited.
 func (p *Partition) Adopt(fork engine.Replica) {
 	from := fork.(*Partition)
 	from.producers.awaited, from.producers.awaitedMillis = p.producers.awaited, p.producers.awaitedMillis

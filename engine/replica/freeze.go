@@ -2,15 +2,13 @@ package replica
 
 import "ringlog/engine"
 
-var _ engine.LargeReplica = (*Partition)(nil)
-
 // frozenState is a Partition's side state at one moment. Its table can be walked, but not searched or changed.
 type frozenState struct {
 	transactions []byte // encoded
 	producers    producerTable
 }
 
-// Freeze implements engine.LargeReplica.
+// Freeze implements engine.Replica.
 func (p *Partition) Freeze() engine.FrozenState {
 	t := &p.producers
 	if len(t.slots) <= DefaultProducersMax {

@@ -35,7 +35,7 @@ type txnIdentity struct {
 	unsure bool
 }
 
-// Inherited implements engine.InheritedTransactions.
+// Inherited implements engine.TransactionView.
 func (t *txnState) Inherited(producerID int64) bool {
 	open, isOpen := t.open[producerID]
 	return isOpen && !open.identity.verified

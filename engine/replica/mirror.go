@@ -15,9 +15,7 @@ var (
 	errStaleMirror = errors.New("replica: mirrored batch does not continue the log")
 )
 
-var _ engine.MirrorReplica = (*Partition)(nil)
-
-// SetMirroredBelow implements engine.MirrorReplica.
+// SetMirroredBelow implements engine.Replica.
 func (p *Partition) SetMirroredBelow(epoch int32) { p.mirroredBelow = epoch }
 
 // mirrored reports whether batches of a leader epoch come from another cluster.

@@ -71,9 +71,7 @@ type transactions struct {
 	rebuilding bool
 }
 
-var _ engine.TransactionIndex = (*Partition)(nil)
-
-// Transactions implements engine.TransactionIndex.
+// Transactions implements engine.Replica.
 func (p *Partition) Transactions() engine.TransactionView {
 	return &txnState{open: maps.Clone(p.txns.open), aborted: p.txns.aborted}
 }
@@ -101,7 +99,7 @@ func (t *txnState) InTransaction(producerID int64, epoch int16) bool {
 	return ok && open.epoch == epoch
 }
 
-// ForgetAborted implements engine.TransactionIndex.
+// ForgetAborted implements engine.Replica.
 func (p *Partition) ForgetAborted(offset int64) {
 	if t := &p.txns; len(t.aborted) > 0 && t.aborted[0].Last < offset {
 		t.aborted, t.changed = slices.Clone(abortedFrom(t.aborted, offset)), true
