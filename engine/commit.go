@@ -28,8 +28,7 @@ type commit struct {
 
 	backLock jobLock // held by the job that uses back
 
-	unflushed    int64 // direct bytes submitted since the last front round began
-	vectorWrites bool  // the disk supports disk.Operation.More
+	unflushed int64 // direct bytes submitted since the last front round began
 
 	idleWrites *write   // for reuse
 	blocks     [][]byte // of 4 KiB, for reuse

@@ -20,7 +20,7 @@ func (d *instantDisk) Submit(op *disk.Operation) {
 	op.Done, op.Err = 0, nil
 	switch op.Kind {
 	case disk.Write, disk.Read:
-		op.Done = len(op.Buffer)
+		op.Done = op.Bytes()
 		if d.content != nil {
 			d.move(op)
 		}
@@ -39,13 +39,16 @@ func (d *instantDisk) Submit(op *disk.Operation) {
 
 // move copies between the file of op and its buffer.
 func (d *instantDisk) move(op *disk.Operation) {
-	file, end := d.content[op.File], int(op.Offset)+len(op.Buffer)
+	file, end := d.content[op.File], int(op.Offset)+op.Bytes()
 	if len(file) < end {
 		file = append(file, make([]byte, end-len(file))...)
 		d.content[op.File] = file
 	}
 	if op.Kind == disk.Write {
-		copy(file[op.Offset:], op.Buffer)
+		at := int(op.Offset) + copy(file[op.Offset:], op.Buffer)
+		for _, more := range op.More {
+			at += copy(file[at:], more)
+		}
 	} else {
 		copy(op.Buffer, file[op.Offset:end])
 	}
@@ -57,7 +60,8 @@ func (d *instantDisk) Wait(finished []*disk.Operation, _ time.Duration) ([]*disk
 	return finished, nil
 }
 
-func (d *instantDisk) Wake()           {}
-func (d *instantDisk) InFlight() int   { return len(d.queued) }
-func (d *instantDisk) Info() disk.Info { return disk.Info{Name: "instant"} }
-func (d *instantDisk) Close() error    { return nil }
+func (d *instantDisk) Wake()               {}
+func (d *instantDisk) InFlight() int       { return len(d.queued) }
+func (d *instantDisk) DurableWrites() bool { return false }
+func (d *instantDisk) Info() disk.Info     { return disk.Info{Name: "instant"} }
+func (d *instantDisk) Close() error        { return nil }

@@ -191,10 +191,7 @@ func (s *shard) openDisk() error {
 
 func (s *shard) useDisk(d disk.Disk) {
 	s.disk, s.info = d, d.Info()
-	writer, ok := d.(disk.DurableWriter)
-	s.journal.durableWrites = ok && writer.DurableWrites()
-	vector, ok := d.(disk.VectorWriter)
-	s.commit.vectorWrites = ok && vector.VectorWrites()
+	s.journal.durableWrites = d.DurableWrites()
 	s.inbox.mu.Lock()
 	s.inbox.wake = d.Wake
 	s.inbox.mu.Unlock()

@@ -292,6 +292,7 @@ type noDisk struct{ woken chan struct{} }
 
 func (noDisk) Submit(*disk.Operation) { panic("engine: an operation was submitted to a closed disk") }
 func (noDisk) InFlight() int          { return 0 }
+func (noDisk) DurableWrites() bool    { return false }
 func (noDisk) Info() disk.Info        { return disk.Info{} }
 func (noDisk) Close() error           { return nil }
 

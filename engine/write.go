@@ -160,7 +160,7 @@ func (l *Log) submitWrites() {
 		granted -= bytes
 		l.addPiece(c, from, bytes, tailBlock)
 		w.open.measured.Light, w.open.source = light, l.shard.queue.admitted
-		if alone := piece.Begun && !c.segment.overwrites(); alone || !l.shard.commit.vectorWrites { // see plan.Piece.Next
+		if piece.Begun && !c.segment.overwrites() { // see plan.Piece.Next
 			l.issueOpen()
 		}
 		if tailBlock || l.back.allowed == backAll && w.boundary.offset >= l.back.due {

@@ -26,7 +26,7 @@ type probe struct {
 	durableWrites bool
 }
 
-// DurableWrites implements disk.DurableWriter.
+// DurableWrites implements disk.Disk.
 func (p *probe) DurableWrites() bool { return p.durableWrites }
 
 // Submit implements disk.Disk.

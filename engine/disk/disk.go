@@ -139,22 +139,10 @@ const (
 	Truncate
 	// ReadOnly opens for reading only.
 	ReadOnly
-	// Durable is a flag of a Write to a DurableWriter: the bytes written are durable when it
+	// Durable is a flag of a Write (see Disk.DurableWrites): the bytes written are durable when it
 	// completes (RWF_DSYNC). It promises nothing for other writes, and must not overlap an unflushed one.
 	Durable
 )
-
-// DurableWriter is a Disk that may support the Durable flag.
-type DurableWriter interface {
-	// DurableWrites reports whether it does.
-	DurableWrites() bool
-}
-
-// VectorWriter is a Disk whose Write takes Operation.More.
-type VectorWriter interface {
-	// VectorWrites reports whether it does.
-	VectorWrites() bool
-}
 
 // Watcher is a Disk whose Wait can also serve other descriptors.
 type Watcher interface {
@@ -246,7 +234,7 @@ type Operation struct {
 	// (A caller may leave anything in it.)
 	Slot uint64
 
-	// More continues Buffer in a Write to a VectorWriter, under the same rules. It excludes the Durable flag.
+	// More continues Buffer in a Write, under the same rules. It excludes the Durable flag.
 	More [][]byte
 }
 
@@ -307,6 +295,9 @@ type Disk interface {
 
 	// InFlight is the number of operations submitted and not yet returned by Wait.
 	InFlight() int
+
+	// DurableWrites reports whether the caller should use the Durable flag instead of a separate Flush.
+	DurableWrites() bool
 
 	// Info describes the implementation for logs, doctor and metrics.
 	Info() Info

@@ -100,17 +100,8 @@ func (w *wire) Submit(op *disk.Operation) {
 	w.Disk.Wake()
 }
 
-// DurableWrites implements disk.DurableWriter. A lying disk needs separate flushes to drop.
-func (w *wire) DurableWrites() bool {
-	writer, ok := w.Disk.(disk.DurableWriter)
-	return ok && w.lie == 0 && writer.DurableWrites()
-}
-
-// VectorWrites implements disk.VectorWriter.
-func (w *wire) VectorWrites() bool {
-	writer, ok := w.Disk.(disk.VectorWriter)
-	return ok && writer.VectorWrites()
-}
+// DurableWrites implements disk.Disk. A lying disk needs separate flushes to drop.
+func (w *wire) DurableWrites() bool { return w.lie == 0 && w.Disk.DurableWrites() }
 
 // InFlight implements disk.Disk.
 func (w *wire) InFlight() int {

@@ -260,8 +260,8 @@ func (d *Disk) newFlight(op *disk.Operation) *flight {
 	return f
 }
 
-// VectorWrites implements disk.VectorWriter.
-func (d *Disk) VectorWrites() bool { return true }
+// DurableWrites implements disk.Disk. The Durable flag works all the same, for a wrapper that reports true.
+func (d *Disk) DurableWrites() bool { return false }
 
 // attach finds the file that the operation names.
 func (d *Disk) attach(f *flight) {

@@ -24,9 +24,6 @@ func writeIsReadBack(r *rig) {
 }
 
 func durableWriteIsReadBack(r *rig) {
-	if _, ok := r.disk.(disk.DurableWriter); !ok {
-		return
-	}
 	file, offset := r.open("log", disk.Create), int64(blocks(2))
 	op := r.do(&disk.Operation{Kind: disk.Write, Flags: disk.Durable, File: file, Offset: offset, Buffer: pattern(blocks(1), 1)})
 	if op.Err != nil || op.Done != blocks(1) {
@@ -56,9 +53,6 @@ func blockingWriteIsReadBack(r *rig) {
 }
 
 func vectorWriteIsReadBack(r *rig) {
-	if w, ok := r.disk.(disk.VectorWriter); !ok || !w.VectorWrites() {
-		return
-	}
 	file, offset := r.open("log", disk.Create), int64(blocks(2))
 	more := [][]byte{pattern(blocks(3), 2), pattern(blocks(1), 3)}
 	op := r.must(&disk.Operation{Kind: disk.Write, File: file, Offset: offset, Buffer: pattern(blocks(2), 1), More: more})

@@ -195,11 +195,8 @@ func (d *Disk) InFlight() int { return d.inFlight }
 // Info describes this implementation.
 func (d *Disk) Info() disk.Info { return d.info }
 
-// DurableWrites implements disk.DurableWriter.
+// DurableWrites implements disk.Disk.
 func (d *Disk) DurableWrites() bool { return d.info.Direct && system.TakesDurableWrites(d.root) }
-
-// VectorWrites implements disk.VectorWriter.
-func (d *Disk) VectorWrites() bool { return true }
 
 // WakeDelay implements disk.Parker.
 func (d *Disk) WakeDelay() time.Duration {
