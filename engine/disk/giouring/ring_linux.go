@@ -86,7 +86,7 @@ func (r *ring) Enable() error {
 	return nil
 }
 
-// Descriptor lets the Disk pin the ring's workers.
+// Descriptor implements uring.Ring.
 func (r *ring) Descriptor() int { return r.library.RingFd() }
 
 func (r *ring) Push(e uring.Entry) {

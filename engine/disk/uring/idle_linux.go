@@ -40,12 +40,8 @@ func (d *Disk) enterIdle(timeout time.Duration) error {
 	if r, ok := d.ring.(*ring); ok && r.features&featureNoIOWait != 0 {
 		return r.enter(true, 1, timeout, enterNoIOWait)
 	}
-	r, ok := d.ring.(interface{ Descriptor() int })
-	if !ok {
-		return d.ring.Enter(true, 1, timeout)
-	}
 	if d.idle.pollsLeft > 0 {
-		return d.poll(r.Descriptor(), timeout)
+		return d.poll(d.ring.Descriptor(), timeout)
 	}
 	limit := idleAfter
 	if timeout >= 0 {

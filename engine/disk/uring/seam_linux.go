@@ -8,7 +8,7 @@ import (
 )
 
 // Ring is one io_uring as the Disk drives it. This package has its own; package
-// giouring puts a library in its place. All methods but the first two are called
+// giouring puts a library in its place. All methods but Entries, Supported and Descriptor are called
 // by the one thread that called Enable.
 type Ring interface {
 	// Entries is the number of submission entries; the completion queue holds twice as many.
@@ -31,6 +31,8 @@ type Ring interface {
 	Enter(submit bool, least uint32, timeout time.Duration) error
 	// Reap calls see for each completion there is. see may use Push.
 	Reap(see func(userData uint64, result int32))
+	// Descriptor returns the ring's file descriptor.
+	Descriptor() int
 	// Close gives the ring back; the kernel cancels what is left.
 	Close() error
 }

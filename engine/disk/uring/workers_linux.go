@@ -1,7 +1,6 @@
 package uring
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"unsafe"
@@ -11,7 +10,7 @@ import (
 	"ringlog/internal/base/affinity"
 )
 
-// Descriptor returns the ring's file descriptor.
+// Descriptor implements Ring.
 func (r *ring) Descriptor() int { return r.fd }
 
 // workersMin is how many operations can block at a time. The kernel allows four for each CPU, so on a small machine one
@@ -20,21 +19,17 @@ const workersMin = 64
 
 // raiseWorkerLimit ignores failure, which costs only speed. Linux before 5.15 has no such call.
 func (d *Disk) raiseWorkerLimit() {
-	if ring, ok := d.ring.(interface{ Descriptor() int }); ok && 4*runtime.NumCPU() < workersMin {
+	if 4*runtime.NumCPU() < workersMin {
 		limits := [2]uint32{workersMin, 0} // for files; the one for sockets stays
-		_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(ring.Descriptor()), registerWorkersMax, uintptr(unsafe.Pointer(&limits)), uintptr(len(limits)), 0, 0)
+		_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(d.ring.Descriptor()), registerWorkersMax, uintptr(unsafe.Pointer(&limits)), uintptr(len(limits)), 0, 0)
 	}
 }
 
 // PinWorkers implements disk.WorkerPinner.
 func (d *Disk) PinWorkers(cpus []int) error {
-	ring, ok := d.ring.(interface{ Descriptor() int })
-	if !ok {
-		return fmt.Errorf("cannot pin the workers of %s: %w", d.info.Name, errors.ErrUnsupported)
-	}
 	set := affinity.NewSet(cpus...)
 	mask := set.Mask()
-	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(ring.Descriptor()), registerWorkerCPUs, uintptr(unsafe.Pointer(&mask[0])), uintptr(8*len(mask)), 0, 0)
+	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(d.ring.Descriptor()), registerWorkerCPUs, uintptr(unsafe.Pointer(&mask[0])), uintptr(8*len(mask)), 0, 0)
 	if errno != 0 {
 		return fmt.Errorf("cannot pin io_uring workers to CPU %s: %w", set, errno)
 	}
