@@ -10,7 +10,7 @@ const (
 	tombstonesPerStepMax = 1000
 )
 
-// PauseExpiry implements coord.Expirer.
+// PauseExpiry implements coord.Machine.
 func (m *Machine) PauseExpiry(paused bool) { m.expiryPaused = paused }
 
 // maybeScheduleExpiry sets the timer that looks for expired offsets.

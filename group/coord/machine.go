@@ -94,6 +94,8 @@ type Machine interface {
 	Step(nowMillis int64, request Request, effects *Effects)
 	// Tick is called once the time that NextMillis named has come. It may come late, never early.
 	Tick(nowMillis int64, effects *Effects)
+	// PauseExpiry says whether the next Tick must keep state that it would delete for its age, because its time is not agreed.
+	PauseExpiry(paused bool)
 	// NextMillis is when Tick wants to be called, in Unix milliseconds; math.MaxInt64 is never.
 	NextMillis() int64
 	// ClockSet is called between steps when the time that the others are given has jumped, forward or back: so much of it has not passed.
@@ -106,10 +108,4 @@ type Machine interface {
 type Reclaimer interface {
 	// ReclaimableBytes is a part of HeldBytes. It is asked after every step.
 	ReclaimableBytes() int64
-}
-
-// Expirer is a Machine whose Tick deletes state because of its age.
-type Expirer interface {
-	// PauseExpiry says whether the next Tick must keep such state, because its time is not agreed.
-	PauseExpiry(paused bool)
 }

@@ -140,9 +140,7 @@ func (p *partition) tick() {
 		p.load()
 	}
 	if p.state == stateActive && p.nextMillis <= p.worker.now && !p.isFull() {
-		if expirer, ok := p.machine.(Expirer); ok {
-			expirer.PauseExpiry(!p.worker.mayExpire)
-		}
+		p.machine.PauseExpiry(!p.worker.mayExpire)
 		p.call(func() { p.machine.Tick(p.worker.now, &p.worker.effects) })
 	}
 }

@@ -35,7 +35,7 @@ type Options struct {
 	// WallMillis is what the wall clock says. When that is set, or the machine wakes from a sleep, the time that machines are given follows; see
 	// Machine.ClockSet. The default is the system's, and with a NowMillis none.
 	WallMillis func() int64
-	// Clock, if set, replaces WallMillis. Machines that implement Expirer are told mayExpire before each Tick.
+	// Clock, if set, replaces WallMillis. Machines are told mayExpire before each Tick.
 	Clock func() (wallMillis int64, mayExpire bool)
 	// Logger gets events of machines and troubles with the log; the default discards them.
 	Logger *slog.Logger

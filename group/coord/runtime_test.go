@@ -90,6 +90,8 @@ func (l *ledger) Tick(now int64, effects *coord.Effects) {
 	l.parked, l.wakes = nil, math.MaxInt64
 }
 
+func (l *ledger) PauseExpiry(bool) {}
+
 func (l *ledger) NextMillis() int64 { return l.wakes }
 
 // memoryLog is a coord.Log in memory whose appends end when the test says so.

@@ -12,6 +12,7 @@ type sweeper struct {
 }
 
 func (s sweeper) Tick(int64, *Effects) { *s.ticks++ }
+func (sweeper) PauseExpiry(bool)       {}
 func (sweeper) NextMillis() int64      { return 0 }
 func (sweeper) HeldBytes() int64       { return 0 }
 

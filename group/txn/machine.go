@@ -141,7 +141,7 @@ func (m *Machine) Tick(nowMillis int64, effects *coord.Effects) {
 	m.handOver(effects)
 }
 
-// PauseExpiry implements coord.Expirer.
+// PauseExpiry implements coord.Machine.
 func (m *Machine) PauseExpiry(paused bool) { m.expiryPaused = paused }
 
 // SetExpiration is the notice that Config.ExpirationMillis has changed.
