@@ -16,7 +16,7 @@ func (b *Broker) Stalls() *stalls.Monitor { return b.stalls }
 
 func (b *Broker) newStallMonitor() *stalls.Monitor {
 	activities := []*stages.Activity{&b.tiers.Uploads}
-	if e, ok := b.engine.(interface{ Activities() []*stages.Activity }); ok {
+	if e := b.node.RealEngine; e != nil {
 		activities = append(activities, e.Activities()...)
 	}
 	return stalls.NewMonitor(b.options.NodeID, &b.produceStages, activities)
@@ -24,7 +24,7 @@ func (b *Broker) newStallMonitor() *stalls.Monitor {
 
 // BackgroundPace returns the pace for a step of background work.
 func (b *Broker) BackgroundPace() pacing.Pace {
-	if e, ok := b.engine.(interface{ BackgroundPace() pacing.Pace }); ok {
+	if e := b.node.RealEngine; e != nil {
 		return e.BackgroundPace()
 	}
 	return pacing.Pace{}

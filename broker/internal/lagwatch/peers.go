@@ -10,7 +10,6 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/cluster/rpc"
-	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/group/lag"
 	"ringlog/meta"
@@ -212,11 +211,10 @@ func mix(hash uint64, values ...int64) uint64 {
 
 // encodeLagVersions returns the response to rpc.LagVersions.
 func (w *Watch) encodeLagVersions() []byte {
-	store, ok := w.Engine.(interface{ Metrics() engine.Metrics })
-	if !ok {
+	if w.RealEngine == nil {
 		return nil
 	}
-	body := binary.BigEndian.AppendUint64(nil, uint64(store.Metrics().Evictions))
+	body := binary.BigEndian.AppendUint64(nil, uint64(w.RealEngine.Metrics().Evictions))
 	for topic := range w.Topics() {
 		if hash := w.hashLedLogs(topic); hash != 0 {
 			body = binary.BigEndian.AppendUint64(append(body, topic.ID[:]...), hash)
