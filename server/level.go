@@ -35,18 +35,10 @@ func (s *Server) raiseToFloor(ctx context.Context) error {
 // recordLevel raises the directory's format version to the feature level, so that an older release refuses the
 // directory before it changes anything. Calls must not overlap.
 func (s *Server) recordLevel(image *meta.Image) error {
-	if image.Level() > s.disks.recordedLevel {
-		if err := s.disks.raiseFormat(image); err != nil {
-			return err
-		}
+	if image.Level() <= s.disks.recordedLevel {
+		return nil
 	}
-	if s.disks.recordedLevel.Has(meta.FeatureStaging) && !s.config.isController() {
-		s.engine.EnableStaging()
-	}
-	if s.disks.recordedLevel.Has(meta.FeatureEpochCheckpoints) && !s.config.isController() {
-		s.engine.EnableEpochCheckpoints()
-	}
-	return nil
+	return s.disks.raiseFormat(image)
 }
 
 func (s *Server) followLevel(image *meta.Image) {
