@@ -41,7 +41,7 @@ func (e *Engine) AcceptEnd(ctx context.Context, spec LogSpec) (*Log, error) {
 			return nil, err
 		}
 		spec.LastCopy, spec.acceptEnd = true, true
-		e.registry.setUnmerged(spec.ID, ErrCorrupt) // a spill may fit the extended files
+		e.registry.setUnreplayed(spec.ID, ErrCorrupt) // a spill may fit the extended files
 		if l, err = e.Open(ctx, spec); err != nil {
 			return nil, err
 		}

@@ -130,7 +130,7 @@ func (e *Engine) assignRemembered(b *boot) {
 
 // remembered returns the logs that had records or were open for writes, by the disk's checkpoints and journals.
 func (b *boot) remembered() []LogID {
-	remembered := slices.Clone(b.unmerged)
+	remembered := slices.Clone(b.unreplayed)
 	for i := range b.merged {
 		if entry := &b.merged[i]; entry.Durable > 0 || entry.Limit > 0 {
 			remembered = append(remembered, entry.LogID)

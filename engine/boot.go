@@ -40,9 +40,9 @@ type boot struct {
 
 	incompleteRings []int // shards whose journals were found, but count as missing
 
-	unmerged  []LogID // logs whose journal entries could not be replayed
-	phases    phases
-	recovered Recovered
+	unreplayed []LogID // logs whose journal entries could not be replayed
+	phases     phases
+	recovered  Recovered
 
 	// What the journals of this run begin with.
 	store    [16]byte
@@ -83,11 +83,11 @@ func (b *boot) run(j *job) error {
 			return err
 		}
 	}
-	b.merge()
+	b.mergeCheckpoints()
 	if err := b.acceptEnds(j); err != nil {
 		return err
 	}
-	m := merging{shard: j.shard, boot: b}
+	m := journalReplay{shard: j.shard, boot: b}
 	if err := m.run(j); err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ func (b *boot) run(j *job) error {
 	}
 	for _, g := range m.logs {
 		if g.failed != nil {
-			b.unmerged = append(b.unmerged, g.id)
-			b.engine.registry.setUnmerged(g.id, g.failed)
+			b.unreplayed = append(b.unreplayed, g.id)
+			b.engine.registry.setUnreplayed(g.id, g.failed)
 			j.shard.logger.Error("cannot replay the journal into a log: its entries are spilled and the log is offline until its files are accessible",
 				"id", g.id, "file", spillName(g.id), "error", g.failed)
 		}
@@ -236,9 +236,9 @@ func (b *boot) read(j *job, c *bootCheckpoint) error {
 	return explainUnreadable(err)
 }
 
-// merge takes the last word of all checkpoints on each log. A log that was moved, or whose
+// mergeCheckpoints takes the last word of all checkpoints on each log. A log that was moved, or whose
 // shard is gone, may be in several.
-func (b *boot) merge() {
+func (b *boot) mergeCheckpoints() {
 	var all []*segment.Checkpoint
 	for i := range b.checkpoints {
 		c := &b.checkpoints[i].content
@@ -318,7 +318,7 @@ func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 // distribute gives each shard what the checkpoints and journals say of its logs, and
 // writes that down with the run that begins now: from then on no frame in a ring
 // counts (rule 5), and those of shards that are gone may go.
-func (b *boot) distribute(j *job, m *merging) error {
+func (b *boot) distribute(j *job, m *journalReplay) error {
 	b.shares = make([][]segment.CheckpointLog, len(b.volume.shards))
 	for _, entry := range b.merged {
 		shard, known := b.volume.placement.of(entry.LogID)

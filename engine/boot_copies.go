@@ -11,7 +11,7 @@ import (
 
 // copies returns, by shard, the entries of other shards' logs that its new checkpoint needs. They are few, because
 // the disk may be full.
-func (m *merging) copies() [][]segment.CheckpointLog {
+func (m *journalReplay) copies() [][]segment.CheckpointLog {
 	b := m.boot
 	copies := make([][]segment.CheckpointLog, len(b.volume.shards))
 	if len(copies) == 1 {
@@ -56,7 +56,7 @@ func (m *merging) copies() [][]segment.CheckpointLog {
 }
 
 // unreliableCheckpoints returns the shards whose checkpoint is missing, corrupt or older than their journal.
-func (m *merging) unreliableCheckpoints() map[int]bool {
+func (m *journalReplay) unreliableCheckpoints() map[int]bool {
 	shards := make(map[int]bool)
 	for n := range m.boot.volume.shards {
 		if !m.boot.hasCheckpoint(n) {

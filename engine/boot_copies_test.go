@@ -89,14 +89,14 @@ func TestChangedEntryIsCopiedToTheCheckpointsThatItDependsOn(t *testing.T) {
 		"another unreliable": {listed: []int{0}, unreliable: []int{1}},
 		"both unreliable":    {listed: []int{0}, unreliable: []int{0, 1}, want: []int{1}},
 	} {
-		g := new(merge)
+		g := new(logReplay)
 		b := &boot{volume: r.step.volumes[0], checkpoints: []bootCheckpoint{{shard: 0}, {shard: 1}, {shard: 2}}, merged: []segment.CheckpointLog{{Unproven: true}}}
-		m := merging{boot: b, logs: []*merge{g}}
+		m := journalReplay{boot: b, logs: []*logReplay{g}}
 		for _, n := range c.listed {
 			b.checkpoints[n].content.Logs = []segment.CheckpointLog{{}}
 		}
 		for _, n := range c.journaled {
-			g.entries = append(g.entries, mergeEntry{at: place{ring: &ring{shard: n}}})
+			g.entries = append(g.entries, replayEntry{at: place{ring: &ring{shard: n}}})
 		}
 		for _, n := range c.unreliable {
 			m.rings = append(m.rings, &ring{shard: n})

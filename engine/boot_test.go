@@ -98,7 +98,7 @@ func TestBootMergesCheckpoints(t *testing.T) {
 			b := boot{checkpoints: []bootCheckpoint{
 				{content: segment.Checkpoint{Logs: order[:1]}}, {content: segment.Checkpoint{Logs: order[1:]}},
 			}}
-			b.merge()
+			b.mergeCheckpoints()
 			if len(b.merged) != 1 || b.merged[0] != last {
 				t.Errorf("%+v became %+v", order, b.merged)
 			}

@@ -7,11 +7,11 @@ import (
 )
 
 // scanFrom accepts batches of f from position on and returns where they end. A merge looks into the journal there, before it
-// takes anything for damage (mergeSegment).
+// takes anything for damage (replayJournalInto).
 func (r *recovery) scanFrom(j *job, f *segmentFile, position int64) (int64, error) {
 	for {
 		end, reason, err := r.scanUnbroken(j, f, position)
-		if r.stopped = reason; err != nil || r.merge != nil {
+		if r.stopped = reason; err != nil || r.logReplay != nil {
 			return end, err
 		}
 		if bridged, err := r.bridge(j, f); err != nil || !bridged {
@@ -47,8 +47,8 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 	}
 	reason := r.whyStopped()
 	if !ok {
-		if s.Cut.Offset > 0 && r.merge != nil {
-			r.merge.tail.torn = true
+		if s.Cut.Offset > 0 && r.logReplay != nil {
+			r.logReplay.tail.torn = true
 		}
 		if s.Cut.Offset > 0 && f == l.segments[len(l.segments)-1] { // else drop says it
 			l.shard.logger.Warn("log truncated at an incomplete batch left by a crash", "log", l.label, "file", f.path(),
@@ -57,10 +57,10 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 		return false, nil
 	}
 	to := mark{position: place.Position, offset: place.Offset}
-	if to.offset > l.start && r.merge == nil { // else its records are deleted already
+	if to.offset > l.start && r.logReplay == nil { // else its records are deleted already
 		_ = l.noteDamage(f, from, to, reason)
 	}
-	if r.merge == nil {
+	if r.logReplay == nil {
 		if err := r.noteSkippedEpochs(j, f, from, to); err != nil {
 			return false, err
 		}
@@ -85,8 +85,8 @@ func (r *recovery) search(j *job, f *segmentFile, from mark) resync.Search {
 	if r.hasCheckpoint {
 		s.Checkpoint = &r.checkpoint
 	}
-	if r.merge != nil {
-		s.Journal = r.merge.goesOn(l.gen)
+	if r.logReplay != nil {
+		s.Journal = r.logReplay.goesOn(l.gen)
 	}
 	if r.refuted.segment == f {
 		s.Index = resync.Place{Position: r.refuted.position, Offset: r.refuted.offset}

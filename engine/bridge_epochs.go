@@ -148,7 +148,7 @@ func (r *recovery) nextIntactEpoch(j *job, f *segmentFile, at mark, limit int64)
 
 // refutesEpoch reports whether the journal, whose checksums cover the leader epoch, has another one for a scanned batch.
 // REQUIRES: the offsets of successive calls do not fall.
-func (g *merge) refutesEpoch(gen uint64, batch record.Batch) bool {
+func (g *logReplay) refutesEpoch(gen uint64, batch record.Batch) bool {
 	for c := &g.compared; len(c.rest) > 0 || c.next < len(g.entries); {
 		other, rest, err := record.Next(c.rest)
 		switch {

@@ -28,7 +28,7 @@ type leftover struct {
 
 // markMoved lets the replay forget the logs that have a directory of a move on this disk, but not their own. All their
 // journal entries were in the segments before they left. The checkpoint entry stays while the directory may be needed.
-func (m *merging) markMoved() {
+func (m *journalReplay) markMoved() {
 	if len(m.boot.moves) == 0 {
 		return
 	}

@@ -51,7 +51,7 @@
 // segment whose name is not durable. That is all there is to "acknowledged means
 // durable", and each step is a comparison in write.go, commit.go, journal_flush.go or log.go.
 // Without a journal everything goes the second way. A start merges what the journal has and the
-// segments have not (merge.go) before any log is opened. docs/internals/journal.md is the design.
+// segments have not (journal_replay.go) before any log is opened. docs/internals/journal.md is the design.
 //
 // # A log
 //

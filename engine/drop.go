@@ -5,11 +5,11 @@ import "ringlog/record"
 // drop takes the segments from the i-th on out of the log.
 func (r *recovery) drop(j *job, i int, end mark) error {
 	l := r.log
-	if r.merge != nil {
-		r.merge.resolve(l.gen, end.offset)
+	if r.logReplay != nil {
+		r.logReplay.resolve(l.gen, end.offset)
 	}
 	gone := l.segments[i:]
-	stay := r.hasCheckpoint && r.checkpoint.Durable > end.offset || r.merge != nil && (r.merge.highest > end.offset || r.merge.problem != nil)
+	stay := r.hasCheckpoint && r.checkpoint.Durable > end.offset || r.logReplay != nil && (r.logReplay.highest > end.offset || r.logReplay.problem != nil)
 	if !stay {
 		err := r.keepTail(j, end, end.segment.prepared, gone)
 		if stay = r.postponesTail(err); err != nil && !stay {
@@ -27,7 +27,7 @@ func (r *recovery) drop(j *job, i int, end mark) error {
 	l.active = end.segment
 	l.setEnd(end)
 	r.dropped = true
-	if r.merge != nil { // it has learned none, and the checkpoint says up to where the manifest has them all
+	if r.logReplay != nil { // it has learned none, and the checkpoint says up to where the manifest has them all
 		l.epochs = nil
 		l.takeEpochs(r.epochs, end.offset)
 	}

@@ -65,13 +65,13 @@ func (r *recovery) noteReplayedEpoch(batch record.Batch) {
 // keepEpochHistory passes the history on to the checkpoint entry that replaces the journal.
 func (r *recovery) keepEpochHistory() {
 	if r.epochsComplete {
-		r.merge.result.SetEpochHistory(r.epochs)
+		r.logReplay.result.SetEpochHistory(r.epochs)
 	}
 }
 
 // dropOutdatedEpochs makes recovery read epochs from the batch headers if a checkpoint is lost or was replaced by an
 // older one. The remaining entries may then be older than the segments, because logs move between shards.
-func (m *merging) dropOutdatedEpochs() {
+func (m *journalReplay) dropOutdatedEpochs() {
 	if len(m.unreliableCheckpoints()) > 0 {
 		for i := range m.shard.keeper.loaded {
 			m.shard.keeper.loaded[i].Recent = nil

@@ -37,8 +37,8 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 			return nil, fmt.Errorf("engine: open %s (%s): %w", spec.Label, spec.ID, err)
 		}
 	}
-	if s.engine.registry.unmerged(spec.ID) != nil {
-		if err := s.mergeLate(j, spec.ID); err != nil {
+	if s.engine.registry.unreplayed(spec.ID) != nil {
+		if err := s.replayJournalLate(j, spec.ID); err != nil {
 			return nil, fmt.Errorf("engine: open %s (%s), of which the commit journal had records: %w", spec.Label, spec.ID, err)
 		}
 	}

@@ -32,7 +32,7 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 	if err := j.do(&list); err != nil {
 		return nil // opening reports it
 	}
-	if missing && !slices.ContainsFunc(list.Entries, provesCreation) && s.engine.registry.unmerged(l.id) == nil {
+	if missing && !slices.ContainsFunc(list.Entries, provesCreation) && s.engine.registry.unreplayed(l.id) == nil {
 		return nil
 	}
 	in, err := l.gatherRebuildInput(j, list.Entries)

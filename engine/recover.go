@@ -144,9 +144,9 @@ type recovery struct {
 	following     bool         // the replica is shown what the scan accepts: it has seen all below replayed
 	restoredFrom  int64        // following: the snapshot that it began with, or the log's begin
 	replayed      int64
-	lastBase      int64   // earliestStart of the last batch that the scan has accepted
-	refused       []int64 // snapshots that could not be used
-	merge         *merge  // the journal's part of the log, while that is merged; nil when the log is opened
+	lastBase      int64      // earliestStart of the last batch that the scan has accepted
+	refused       []int64    // snapshots that could not be used
+	logReplay     *logReplay // the journal's part of the log, while that is replayed; nil when the log is opened
 
 	epochs         []segment.Epoch // from the manifest, the checkpoint and the journal
 	epochsComplete bool            // no batch has another one
@@ -264,12 +264,12 @@ func (r *recovery) scan(j *job) error {
 			continue
 		}
 		position, err := r.scanSegment(j, f)
-		if err == nil && r.merge != nil {
+		if err == nil && r.logReplay != nil {
 			upTo := int64(math.MaxInt64)
 			if i+1 < len(l.segments) {
 				upTo = l.segments[i+1].BaseOffset
 			}
-			position, err = r.mergeSegment(j, f, position, upTo)
+			position, err = r.replayJournalInto(j, f, position, upTo)
 		}
 		if err != nil {
 			return err
@@ -303,8 +303,8 @@ func (r *recovery) replaceManifest(j *job) error {
 // index is believed only as far as the batches at its end confirm it (rule 12).
 func (r *recovery) scanSegment(j *job, f *segmentFile) (int64, error) {
 	l := r.log
-	if r.merge != nil {
-		return r.scanMerging(j, f)
+	if r.logReplay != nil {
+		return r.scanForJournalReplay(j, f)
 	}
 	if x := r.storedIndex(j, f); x != nil {
 		f.index = x
@@ -345,28 +345,28 @@ func (r *recovery) storedIndex(j *job, f *segmentFile) *segment.Index {
 // flushedWhole says whether the checkpoint knows that the i-th segment, though not
 // sealed, is flushed to its end. (When a log is opened its index is needed.)
 func (r *recovery) flushedWhole(i int) bool {
-	return r.merge != nil && r.hasCheckpoint && r.log.segments[i].BaseOffset < r.checkpoint.Segment && i+1 < len(r.log.segments)
+	return r.logReplay != nil && r.hasCheckpoint && r.log.segments[i].BaseOffset < r.checkpoint.Segment && i+1 < len(r.log.segments)
 }
 
-// scanMerging is scanSegment for a merge: from the checkpoint on, and without the
+// scanForJournalReplay is scanSegment for a journal replay: from the checkpoint on, and without the
 // stored index, because what the journal overlaps is compared.
-func (r *recovery) scanMerging(j *job, f *segmentFile) (int64, error) {
+func (r *recovery) scanForJournalReplay(j *job, f *segmentFile) (int64, error) {
 	f.index = newIndex(f.BaseOffset)
 	c := &r.checkpoint
 	if r.hasCheckpoint && c.Segment == f.BaseOffset && c.Position <= f.prepared {
 		f.index.Position, f.index.NextOffset = c.Position, c.Offset
-		r.merge.from = c.Offset
+		r.logReplay.from = c.Offset
 		return r.scanFrom(j, f, c.Position)
 	}
-	if len(r.merge.scanned) == 0 {
-		r.merge.from = f.BaseOffset
+	if len(r.logReplay.scanned) == 0 {
+		r.logReplay.from = f.BaseOffset
 	}
 	return r.scanFrom(j, f, 0)
 }
 
-// mergeSegment writes what the journal has behind position, below the offset upTo, and
+// replayJournalInto writes what the journal has behind position, below the offset upTo, and
 // scans on, as long as one of the two finds something.
-func (r *recovery) mergeSegment(j *job, f *segmentFile, position, upTo int64) (int64, error) {
+func (r *recovery) replayJournalInto(j *job, f *segmentFile, position, upTo int64) (int64, error) {
 	for {
 		extended, err := r.extend(j, f, position, upTo)
 		if err != nil {
@@ -398,15 +398,15 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 			BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch(),
 			Next: x.NextOffset, LastEpoch: l.epochAt(x.NextOffset), Segment: f.BaseOffset,
 		}
-		if !candidate.Follows() || !r.rightEpoch(batch) || r.merge != nil && r.merge.refutesEpoch(l.gen, batch) {
+		if !candidate.Follows() || !r.rightEpoch(batch) || r.logReplay != nil && r.logReplay.refutesEpoch(l.gen, batch) {
 			return false
 		}
-		if r.merge == nil && r.epochsComplete {
+		if r.logReplay == nil && r.epochsComplete {
 			if batch.LeaderEpoch() > l.lastEpoch() {
 				l.takeEpochs(r.epochs, batch.BaseOffset()+1)
 			}
 			r.follow(batch)
-		} else if r.merge == nil { // a merge begins in the middle: where an epoch began it cannot know
+		} else if r.logReplay == nil { // a merge begins in the middle: where an epoch began it cannot know
 			if isFalse, err := r.hasFalseEpoch(j, f, batch, at+int64(len(batch)), limit); isFalse || err != nil {
 				failed = err
 				return false
@@ -416,8 +416,8 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 			r.follow(batch)
 		}
 		x.Add(batch.BaseOffset(), batch.LastOffset()+1, batch.MaxTimestamp(), len(batch), interval)
-		if r.merge != nil {
-			r.merge.note(batch)
+		if r.logReplay != nil {
+			r.logReplay.note(batch)
 		}
 		l.shard.counters.recoveredBytes.Add(int64(len(batch)))
 		return true
@@ -434,8 +434,8 @@ func (r *recovery) expect(f *segmentFile) (limit int64) {
 		return math.MaxInt64
 	}
 	r.walker.full = c.Position
-	if r.merge != nil {
-		r.walker.full += r.merge.bytes() // some of it, or all, was written back
+	if r.logReplay != nil {
+		r.walker.full += r.logReplay.bytes() // some of it, or all, was written back
 	}
 	return c.Limit
 }

@@ -18,7 +18,7 @@ type Recovered struct {
 func (e *Engine) Recovered() Recovered { return e.recovered }
 
 // recovered sums up what was merged. REQUIRES: run is at its end.
-func (m *merging) recovered() (r Recovered) {
+func (m *journalReplay) recovered() (r Recovered) {
 	r.SetAside, r.Suspicious = m.setAside, m.suspicious
 	for _, g := range m.logs {
 		r.Records += g.records
@@ -28,7 +28,7 @@ func (m *merging) recovered() (r Recovered) {
 }
 
 // witnessed is Recovered.Witnessed for one disk. Accepted log ends stand for a journal that an earlier startup could not read.
-func (m *merging) witnessed() bool {
+func (m *journalReplay) witnessed() bool {
 	return len(m.rings) > 0 && !m.boot.accepting && !m.boot.zeroed && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless || ring.truncated || !ring.known }) &&
 		!slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged || !slices.Contains(m.boot.rings, c.shard) })
 }

@@ -10,10 +10,10 @@ import (
 type registry struct {
 	mu struct {
 		sync.RWMutex
-		logs     map[LogID]*Log
-		unknown  map[LogID]struct{} // directories that nobody opened
-		unmerged map[LogID]error    // why these wait, with what the journal had of them, for their disk
-		closing  map[LogID]string   // while the engine closes: the labels of those that are not at rest
+		logs       map[LogID]*Log
+		unknown    map[LogID]struct{} // directories that nobody opened
+		unreplayed map[LogID]error    // why these wait, with what the journal had of them, for their disk
+		closing    map[LogID]string   // while the engine closes: the labels of those that are not at rest
 	}
 }
 
@@ -74,24 +74,24 @@ func (r *registry) setUnknown(ids []LogID) {
 	}
 }
 
-// setUnmerged notes why the start could not merge a log; nil is that it was merged since.
-func (r *registry) setUnmerged(id LogID, reason error) {
+// setUnreplayed notes why the start could not merge a log; nil is that it was merged since.
+func (r *registry) setUnreplayed(id LogID, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if reason == nil {
-		delete(r.mu.unmerged, id)
+		delete(r.mu.unreplayed, id)
 		return
 	}
-	if r.mu.unmerged == nil {
-		r.mu.unmerged = make(map[LogID]error)
+	if r.mu.unreplayed == nil {
+		r.mu.unreplayed = make(map[LogID]error)
 	}
-	r.mu.unmerged[id] = reason
+	r.mu.unreplayed[id] = reason
 }
 
-func (r *registry) unmerged(id LogID) error {
+func (r *registry) unreplayed(id LogID) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.mu.unmerged[id]
+	return r.mu.unreplayed[id]
 }
 
 func (r *registry) isUnknown(id LogID) bool {

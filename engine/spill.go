@@ -29,7 +29,7 @@ func keptSpillName(run uint64, id LogID) string {
 
 // spill puts aside what the ring holds of a log that has failed.
 func (q *commitJournal) spill(j *job, l *Log) error {
-	var entries []mergeEntry
+	var entries []replayEntry
 	memory := disk.AlignedBytes(int(q.frameBytes))
 	for i := range l.entries.count {
 		mark := l.entries.at(i)
@@ -50,7 +50,7 @@ func (q *commitJournal) spill(j *job, l *Log) error {
 				if corrected, proven := frame.Intact(k); proven && len(corrected) == len(data) { // the spill gets new checksums
 					data = corrected
 				}
-				entries = append(entries, mergeEntry{Entry: e, data: append([]byte(nil), data...), whole: whole})
+				entries = append(entries, replayEntry{Entry: e, data: append([]byte(nil), data...), whole: whole})
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func (q *commitJournal) spill(j *job, l *Log) error {
 	return nil
 }
 
-func spillFrames(store [16]byte, entries []mergeEntry) (content []byte) {
+func spillFrames(store [16]byte, entries []replayEntry) (content []byte) {
 	var b journal.Builder
 	sequence := uint64(1)
 	for len(entries) > 0 {
@@ -82,7 +82,7 @@ func spillFrames(store [16]byte, entries []mergeEntry) (content []byte) {
 }
 
 // writeSpill writes the file and returns when it and its name are durable.
-func writeSpill(j *job, store [16]byte, id LogID, entries []mergeEntry) error {
+func writeSpill(j *job, store [16]byte, id LogID, entries []replayEntry) error {
 	name := spillName(id)
 	err := j.replaceFile(".", name, name+segment.NewSuffix, spillFrames(store, entries), true)
 	if err == nil {
@@ -92,7 +92,7 @@ func writeSpill(j *job, store [16]byte, id LogID, entries []mergeEntry) error {
 }
 
 // readSpills takes the entries of all spills.
-func (m *merging) readSpills(j *job) error {
+func (m *journalReplay) readSpills(j *job) error {
 	for _, id := range m.boot.spills {
 		content, err := j.readFile(spillName(id), spillBytesMax)
 		if err != nil {
@@ -112,7 +112,7 @@ func (m *merging) readSpills(j *job) error {
 			}
 			for k := range f.Len() {
 				e, data, whole := f.At(k)
-				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole, salvageable: true})
+				g.entries = append(g.entries, replayEntry{Entry: e, data: data, whole: whole, salvageable: true})
 				g.unreadable = g.unreadable || !whole && m.shard.options.KeepTail != nil
 				g.corruptEntry = g.corruptEntry || !whole
 			}
@@ -133,16 +133,16 @@ func (b *boot) storeFound() (store [16]byte) {
 }
 
 // putAside keeps the entries of logs that could not be merged.
-func (m *merging) putAside(j *job) error {
+func (m *journalReplay) putAside(j *job) error {
 	for _, g := range m.logs {
 		if g.problem == nil && g.failed == nil || g.gone || len(g.entries) == 0 {
 			continue
 		}
-		grown := g.last.ring != nil || slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return e.staged })
+		grown := g.last.ring != nil || slices.ContainsFunc(g.entries, func(e replayEntry) bool { return e.staged })
 		if g.spilled && (!grown || g.unreadable && (g.failed == nil || m.shard.options.KeepTail != nil)) {
 			continue // what was put aside before stays as it is
 		}
-		var whole []mergeEntry
+		var whole []replayEntry
 		for _, e := range g.entries {
 			if e.whole {
 				whole = append(whole, e)
@@ -163,7 +163,7 @@ func (m *merging) putAside(j *job) error {
 }
 
 // keepCorruptSpill copies a spill that is about to lose the intact batches in and after its corrupt parts.
-func (m *merging) keepCorruptSpill(j *job, g *merge) error {
+func (m *journalReplay) keepCorruptSpill(j *job, g *logReplay) error {
 	if !g.unreadable && !g.corruptEntry {
 		return nil
 	}
@@ -177,7 +177,7 @@ func (m *merging) keepCorruptSpill(j *job, g *merge) error {
 }
 
 // removeSpills removes those that were merged. REQUIRES: the checkpoint says so.
-func (m *merging) removeSpills(j *job) error {
+func (m *journalReplay) removeSpills(j *job) error {
 	removed := false
 	for _, g := range m.logs {
 		if !g.spilled || (g.problem != nil || g.failed != nil) && !g.gone {

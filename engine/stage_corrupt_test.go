@@ -245,16 +245,16 @@ func TestStagedCopyOfACorruptJournaledBatchIsKept(t *testing.T) {
 		batches = append(batches, batchOf(1, 1, 100, 1))
 		batches[offset].SetBaseOffset(offset)
 	}
-	journaled := mergeEntry{Entry: journal.Entry{LastOffset: 2}, data: slices.Concat(batches[0], batches[2])}
-	staged := mergeEntry{Entry: journal.Entry{FirstOffset: 1, LastOffset: 1}, data: batches[1], staged: true}
-	g := merge{entries: []mergeEntry{staged}, tail: journalTail{entries: []mergeEntry{journaled}}}
+	journaled := replayEntry{Entry: journal.Entry{LastOffset: 2}, data: slices.Concat(batches[0], batches[2])}
+	staged := replayEntry{Entry: journal.Entry{FirstOffset: 1, LastOffset: 1}, data: batches[1], staged: true}
+	g := logReplay{entries: []replayEntry{staged}, tail: journalTail{entries: []replayEntry{journaled}}}
 	if kept := g.unreplayed(); !slices.EqualFunc(kept, batches, sameBatch) {
 		t.Errorf("%d of 3 batches are kept", len(kept))
 	}
 }
 
 func TestBatchesOfAFailedReplayAreKeptBesideACorruptSpill(t *testing.T) {
-	g := merge{entries: []mergeEntry{{data: batchOf(1, 1, 100, 1)}}, at: 1, unreadable: true, failed: errInjected, tail: journalTail{end: 1}}
+	g := logReplay{entries: []replayEntry{{data: batchOf(1, 1, 100, 1)}}, at: 1, unreadable: true, failed: errInjected, tail: journalTail{end: 1}}
 	if len(g.unreplayed()) != 1 {
 		t.Error("a batch that may not have reached the device is dropped")
 	}
@@ -336,8 +336,8 @@ func TestSpillWithACorruptEntryAfterAGapIsNotDeleted(t *testing.T) {
 	r.fill(1, 200)
 	batch := batchOf(9, 1, 200, r.millis)
 	batch.SetBaseOffset(100)
-	entry := mergeEntry{Entry: journal.Entry{LogID: r.id, Gen: r.log.gen, PreviousEnd: 100, FirstOffset: 100, LastOffset: 100}, data: batch}
-	spill := spillFrames(r.log.shard.journal.store, []mergeEntry{entry, entry})
+	entry := replayEntry{Entry: journal.Entry{LogID: r.id, Gen: r.log.gen, PreviousEnd: 100, FirstOffset: 100, LastOffset: 100}, data: batch}
+	spill := spillFrames(r.log.shard.journal.store, []replayEntry{entry, entry})
 	spill[journal.HeaderBytes+len(batch)+10] ^= 0xff
 	r.close()
 	d = d.Kill(1)

@@ -180,7 +180,7 @@ func (g *stage) close(j *job) error {
 
 // takeStaged adds the batches in a shard's staging file to the replay. The file is never fsynced, so any frame may be
 // missing, torn or outdated: intact entries can only extend a log, and the others can only become salvage.
-func (m *merging) takeStaged(j *job, shard int) error {
+func (m *journalReplay) takeStaged(j *job, shard int) error {
 	r := m.ringOf(shard)
 	r.checkpoint.From, r.checkpoint.FromPosition = 0, 0
 	for _, other := range m.rings {
@@ -217,7 +217,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 				g.tail.addIntact(f, k)
 				continue
 			}
-			g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
+			g.entries = append(g.entries, replayEntry{Entry: e, data: data, whole: true, staged: true})
 			if !slices.Contains(m.boot.rings, shard) { // staging needs a journal, so a gap before the entry was in that
 				g.doubt = &segment.CorruptError{File: segment.JournalName(shard), Reason: "the file is missing, and the log lacks the batches before its staged ones"}
 			}
@@ -228,7 +228,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 }
 
 // mayExist is false for a log whose deletion is complete. Its entries can outlive it in a staging file.
-func (m *merging) mayExist(id LogID) bool {
+func (m *journalReplay) mayExist(id LogID) bool {
 	_, known := m.shard.keeper.find(id)
 	return known || m.byID[id] != nil || slices.Contains(m.boot.logs, id)
 }

@@ -244,7 +244,7 @@ func TestStagedBatchesOfADeletedLogAreDropped(t *testing.T) {
 		t.Fatalf("the deletion is not complete: %v", after.List())
 	}
 	r.startAfter(after)
-	if err := r.step.registry.unmerged(r.id); err != nil {
+	if err := r.step.registry.unreplayed(r.id); err != nil {
 		t.Errorf("startup reports the deleted log as missing: %v", err)
 	}
 }

@@ -16,7 +16,7 @@ type survey struct {
 }
 
 // giveSurveys hands what is known to the shards that will open the logs.
-func (b *boot) giveSurveys(merged []*merge) {
+func (b *boot) giveSurveys(merged []*logReplay) {
 	b.surveys = make([]map[LogID]*survey, len(b.volume.shards))
 	for n := range b.surveys {
 		b.surveys[n] = make(map[LogID]*survey)

@@ -47,8 +47,8 @@ func (r *recovery) keepTail(j *job, end mark, limit int64, later []*segmentFile)
 // interrupted is TornTail.Interrupted for a tail in the segments.
 func (r *recovery) interrupted() bool {
 	switch s := r.log.shard; {
-	case r.merge != nil:
-		return r.merge.interrupted()
+	case r.logReplay != nil:
+		return r.logReplay.interrupted()
 	case s.journal.enabled():
 		return s.engine.recovered.Witnessed
 	default:
@@ -67,10 +67,10 @@ func (s *shard) keepTail(j *job, tail TornTail) error {
 // postponesTail reports whether err only keeps a replay of the journal from erasing the tail. The replay then goes on and
 // leaves that to the opening of the log: a failed one must spill its entries, which fails the startup on a full disk.
 func (r *recovery) postponesTail(err error) bool {
-	if r.merge == nil || !errors.Is(err, errTailNotKept) {
+	if r.logReplay == nil || !errors.Is(err, errTailNotKept) {
 		return false
 	}
-	r.merge.tailStays = true
+	r.logReplay.tailStays = true
 	return true
 }
 

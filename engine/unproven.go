@@ -11,7 +11,7 @@ import (
 const AcceptEndsName = "accept-log-ends"
 
 // condemnWithoutJournal marks the logs whose last batches may have been in a journal that is gone or incomplete.
-func (m *merging) condemnWithoutJournal() {
+func (m *journalReplay) condemnWithoutJournal() {
 	b := m.boot
 	lost := slices.DeleteFunc(slices.Clone(b.checkpoints), func(c bootCheckpoint) bool { return !b.lacksJournal(c) })
 	if len(lost) == 0 {
@@ -46,7 +46,7 @@ func (m *merging) condemnWithoutJournal() {
 
 // condemnWithoutEither marks all logs if a shard has neither a usable checkpoint nor a complete journal, as after a copy
 // that was interrupted in one of them. Nothing then says which logs it had, or whether it stopped cleanly.
-func (m *merging) condemnWithoutEither() {
+func (m *journalReplay) condemnWithoutEither() {
 	b, shard := m.boot, -1
 	for _, r := range m.rings {
 		if r.incomplete() && !r.known {

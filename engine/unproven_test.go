@@ -77,7 +77,7 @@ func TestJournalIsNotMissedAfterACleanShutdownOrWhenItIsDisabled(t *testing.T) {
 func TestCheckpointOfARemovedShardCondemnsNothing(t *testing.T) {
 	logs := []segment.CheckpointLog{{LogID: LogID{1}}}
 	for run, want := range map[uint64]bool{1: false, 2: true} {
-		m := merging{byID: map[LogID]*merge{}, boot: &boot{logs: []LogID{{1}, {2}}, checkpoints: []bootCheckpoint{
+		m := journalReplay{byID: map[LogID]*logReplay{}, boot: &boot{logs: []LogID{{1}, {2}}, checkpoints: []bootCheckpoint{
 			{shard: 0, content: segment.Checkpoint{Run: 2, From: 1, Logs: logs}},
 			{shard: 1, content: segment.Checkpoint{Run: run, From: 1, Journaling: true, Logs: logs}},
 		}}}

@@ -21,7 +21,7 @@ func explainUnreadable(err error) error {
 
 // condemnZeroed marks the logs whose last batches may have been in zeroed blocks, which look like writes that never
 // happened. Only a clean shutdown records where a log must end.
-func (m *merging) condemnZeroed() {
+func (m *journalReplay) condemnZeroed() {
 	if !m.boot.zeroed {
 		return
 	}

@@ -93,7 +93,7 @@ func (e *Engine) recoverDisk(ctx context.Context, v *volume, life *volumeLife) e
 	b := &boot{engine: e, volume: v}
 	b.phases.begin(e.options.Monotonic)
 	for _, id := range e.LogsOn(v.index) {
-		e.registry.setUnmerged(id, nil)
+		e.registry.setUnreplayed(id, nil)
 	}
 	if err := e.call(ctx, v.shards[0], b.run); err != nil {
 		return err

@@ -112,7 +112,7 @@ func TestSignsOfMoreThanACrash(t *testing.T) {
 		}
 	}
 	tail := journalTail{crashOnly: true}
-	for i, g := range []*merge{{tail: tail, spilled: true}, {tail: tail, problem: ErrCorrupt}, {tail: tail, failed: ErrCorrupt}} {
+	for i, g := range []*logReplay{{tail: tail, spilled: true}, {tail: tail, problem: ErrCorrupt}, {tail: tail, failed: ErrCorrupt}} {
 		if g.interrupted() {
 			t.Errorf("failed log %d counts as interrupted", i)
 		}

@@ -111,7 +111,7 @@ func TestCorruptHeaderOfAStaleFrameKeepsNothing(t *testing.T) {
 func TestEntriesAfterAnIncompleteBatchAreKept(t *testing.T) {
 	batch := batchOf(1, 1, 100, 1)
 	batch.SetBaseOffset(7)
-	g := merge{entries: []mergeEntry{{data: batch}}, tail: journalTail{end: 5}}
+	g := logReplay{entries: []replayEntry{{data: batch}}, tail: journalTail{end: 5}}
 	g.entries[0].FirstOffset, g.entries[0].LastOffset = 7, 7
 	for want, torn := range []bool{false, true} {
 		if g.tail.torn = torn; len(g.unreplayed()) != want {

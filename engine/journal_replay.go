@@ -13,34 +13,34 @@ import (
 )
 
 const (
-	// mergeWorkers is how many logs are merged at a time.
-	mergeWorkers = 192
+	// replayWorkers is how many logs are merged at a time.
+	replayWorkers = 192
 	// ringReadBytes is how much of a ring is read at a time, in pieces side by side; a
 	// frame is never longer.
 	ringReadBytes = 16 << 20
-	// mergeWriteBytes is the size of a write of merged batches.
-	mergeWriteBytes = 256 << 10
+	// replayWriteBytes is the size of a write of merged batches.
+	replayWriteBytes = 256 << 10
 	// spillSuffix ends the name of a file with journal entries of one log that could not
 	// be merged, beside the log directories.
 	spillSuffix = ".spill"
 )
 
-// merging is the merge of the journals of all shards of the last run into the
+// journalReplay is the replay of the journals of all shards of the last run into the
 // segments (rule 9): it runs before any log is opened, and opening one then knows
 // nothing of it. Nothing of it depends on how often it was begun before.
-type merging struct {
+type journalReplay struct {
 	shard   *shard // whose disk does it
 	boot    *boot
 	rings   []*ring
-	logs    []*merge // those with entries, and those that are condemned
-	byID    map[LogID]*merge
+	logs    []*logReplay // those with entries, and those that are condemned
+	byID    map[LogID]*logReplay
 	harmed  []harm
 	trouble error // the first failure of a worker
 
-	unassigned []mergeEntry // intact batches from frames whose tables are corrupt
-	setAside   bool         // some batches went to KeepTail or to a kept file
-	suspicious bool         // and a crash alone does not explain all of them
-	corrupt    bool         // a frame has damage that a torn write does not cause
+	unassigned []replayEntry // intact batches from frames whose tables are corrupt
+	setAside   bool          // some batches went to KeepTail or to a kept file
+	suspicious bool          // and a crash alone does not explain all of them
+	corrupt    bool          // a frame has damage that a torn write does not cause
 }
 
 // harm is damage in a ring whose checkpoint is known.
@@ -57,8 +57,8 @@ type place struct {
 
 // run reads the rings, merges what the segments lack, and makes all of that durable.
 // The checkpoints that say so are the caller's, and removeSpills comes after them.
-func (m *merging) run(j *job) error {
-	m.byID = make(map[LogID]*merge)
+func (m *journalReplay) run(j *job) error {
+	m.byID = make(map[LogID]*logReplay)
 	m.shard.keeper.setLoaded(m.boot.merged)
 	if err := m.readSpills(j); err != nil {
 		return explainUnreadable(err)
@@ -93,7 +93,7 @@ func (m *merging) run(j *job) error {
 	m.startRun()
 	m.judgeTails()
 	m.boot.phases.end("journals")
-	err := j.parallel(len(m.logs), mergeWorkers, func(j *job, i int) {
+	err := j.parallel(len(m.logs), replayWorkers, func(j *job, i int) {
 		if m.trouble != nil {
 			return
 		}
@@ -122,7 +122,7 @@ func (m *merging) run(j *job) error {
 }
 
 // ringOf finds the checkpoint of a ring.
-func (m *merging) ringOf(shard int) *ring {
+func (m *journalReplay) ringOf(shard int) *ring {
 	r := &ring{shard: shard, checkpoint: segment.Checkpoint{Store: m.boot.storeFound()}} // that of another shard knows the store, too
 	for i := range m.boot.checkpoints {
 		if c := &m.boot.checkpoints[i]; c.shard == shard && !c.damaged {
@@ -133,7 +133,7 @@ func (m *merging) ringOf(shard int) *ring {
 }
 
 // startRun gives this run a number and sequences that no frame in any ring has.
-func (m *merging) startRun() {
+func (m *journalReplay) startRun() {
 	b := m.boot
 	b.runNow, b.sequence = 1, 1
 	for i := range b.checkpoints {
@@ -158,7 +158,7 @@ func (m *merging) startRun() {
 }
 
 // take hands the entries of a ring to their logs.
-func (m *merging) take(r *ring) {
+func (m *journalReplay) take(r *ring) {
 	frames := r.verdict.Take
 	if m.shard.faults.applyDropped.on() {
 		frames = append(append([]int(nil), frames...), r.verdict.Dropped...)
@@ -169,7 +169,7 @@ func (m *merging) take(r *ring) {
 			e, data, whole := f.At(k)
 			g := m.of(LogID(e.LogID))
 			g.last = place{ring: r, sequence: f.Sequence}
-			g.entries = append(g.entries, mergeEntry{Entry: e, at: g.last, data: data, whole: whole})
+			g.entries = append(g.entries, replayEntry{Entry: e, at: g.last, data: data, whole: whole})
 			if !whole {
 				g.tail.addIntact(f, k)
 			}
@@ -193,18 +193,18 @@ func (m *merging) take(r *ring) {
 }
 
 // sort orders the entries of each log: those of rings on which it was before come first.
-func (m *merging) sort() {
+func (m *journalReplay) sort() {
 	for _, g := range m.logs {
-		slices.SortStableFunc(g.entries, func(a, b mergeEntry) int {
+		slices.SortStableFunc(g.entries, func(a, b replayEntry) int {
 			return cmp.Or(cmp.Compare(a.Gen, b.Gen), cmp.Compare(a.PreviousEnd, b.PreviousEnd))
 		})
 	}
 }
 
-func (m *merging) of(id LogID) *merge {
+func (m *journalReplay) of(id LogID) *logReplay {
 	g := m.byID[id]
 	if g == nil {
-		g = &merge{id: id}
+		g = &logReplay{id: id}
 		m.byID[id] = g
 		m.logs = append(m.logs, g)
 	}
@@ -213,7 +213,7 @@ func (m *merging) of(id LogID) *merge {
 
 // condemn marks every log that may have had its last batches in a damaged frame: all
 // but those that have a later entry, which proves itself by following what is there.
-func (m *merging) condemn(r *ring, damage journal.Range) {
+func (m *journalReplay) condemn(r *ring, damage journal.Range) {
 	if m.shard.faults.trustDamage.on() {
 		return
 	}
@@ -235,7 +235,7 @@ func (m *merging) condemn(r *ring, damage journal.Range) {
 
 // condemnNew does the same to logs that were made since the last checkpoint: all that they have may have been in a damaged frame. One that has entries
 // in some ring lives on that shard, and had nothing in another's. REQUIRES: all rings are taken.
-func (m *merging) condemnNew() {
+func (m *journalReplay) condemnNew() {
 	if len(m.harmed) == 0 {
 		return
 	}
@@ -252,7 +252,7 @@ func (m *merging) condemnNew() {
 }
 
 // accuse marks those of the suspects that the damage does not spare.
-func (m *merging) accuse(r *ring, damage journal.Range, suspects []LogID) {
+func (m *journalReplay) accuse(r *ring, damage journal.Range, suspects []LogID) {
 	for _, id := range suspects {
 		g := m.of(id)
 		if r.spares(damage, g) || g.problem != nil {
@@ -271,7 +271,7 @@ func (m *merging) accuse(r *ring, damage journal.Range, suspects []LogID) {
 }
 
 // finish makes what was merged durable, by one flush for all.
-func (m *merging) finish(j *job) error {
+func (m *journalReplay) finish(j *job) error {
 	k := &m.shard.keeper
 	wrote := false
 	for _, g := range m.logs {
@@ -302,7 +302,7 @@ func (m *merging) finish(j *job) error {
 
 // flush makes everything on the file system durable; a ring is the written file that
 // goes with it, or, without one, the checkpoint, which is about to be replaced.
-func (m *merging) flush(j *job) error {
+func (m *journalReplay) flush(j *job) error {
 	if m.shard.options.SyncEachFile {
 		return m.flushEachLog(j)
 	}
@@ -314,9 +314,9 @@ func (m *merging) flush(j *job) error {
 }
 
 // flushEachLog is flush without syncfs.
-func (m *merging) flushEachLog(j *job) error {
+func (m *journalReplay) flushEachLog(j *job) error {
 	var first error
-	err := j.parallel(len(m.logs), mergeWorkers, func(j *job, i int) {
+	err := j.parallel(len(m.logs), replayWorkers, func(j *job, i int) {
 		g := m.logs[i]
 		if !g.out.wrote || g.failed != nil {
 			return

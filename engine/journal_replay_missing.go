@@ -15,14 +15,14 @@ import (
 // directory is back or Remove is called.
 
 // markDeleted notes the logs whose deletion was committed.
-func (m *merging) markDeleted() {
+func (m *journalReplay) markDeleted() {
 	for _, id := range m.boot.deleted {
 		m.of(id).deleted = true
 	}
 }
 
 // missing handles a log without log.meta. It returns nil if the log may be forgotten.
-func (g *merge) missing(s *shard) error {
+func (g *logReplay) missing(s *shard) error {
 	_, known := s.keeper.find(g.id)
 	if g.deleted || !known && !g.spilled && len(g.entries) == 0 && !g.suspect() {
 		g.gone = true
@@ -32,7 +32,7 @@ func (g *merge) missing(s *shard) error {
 }
 
 // postpone returns cause, after which the log's entries are spilled until its manifest is restored or rebuilt.
-func (g *merge) postpone(s *shard, cause error) error {
+func (g *logReplay) postpone(s *shard, cause error) error {
 	if _, known := s.keeper.find(g.id); !known && g.suspect() {
 		s.keeper.put(segment.CheckpointLog{LogID: g.id, Limit: noLimit}) // to be marked unproven
 	}
@@ -48,6 +48,6 @@ func (s *shard) discardSpill(j *job, id LogID) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.engine.registry.setUnmerged(id, nil)
+	s.engine.registry.setUnreplayed(id, nil)
 	return nil
 }

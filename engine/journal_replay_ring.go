@@ -152,7 +152,7 @@ func (r *ring) keep(f *journal.Frame) {
 
 // spares says whether the damaged frames are there, with tables that do not name
 // the log.
-func (r *ring) spares(damage journal.Range, g *merge) bool {
+func (r *ring) spares(damage journal.Range, g *logReplay) bool {
 	left := damage.To - damage.From
 	for _, i := range r.verdict.Take {
 		if f := &r.frames[i]; f.Sequence >= damage.From && f.Sequence < damage.To && f.Len() > 0 {

@@ -12,25 +12,25 @@ import (
 	"ringlog/record"
 )
 
-// merge is the merge of one log.
-type merge struct {
+// logReplay is the journal replay of one log.
+type logReplay struct {
 	moving bool // only a directory of a move is here, which needs the checkpoint entry
 
 	id         LogID
-	entries    []mergeEntry // in order of sequence
-	at         int          // the first that is not done
-	spilled    bool         // some come from a spill
-	unreadable bool         // a part of the spill is corrupt
-	highest    int64        // highest D that an entry of the log's generation recorded
-	last       place        // where its last entry was found
-	problem    error        // why the log cannot be proven complete, or nil
-	doubt      error        // why it cannot be, unless all of its entries follow; or nil
-	deleted    bool         // its directory was found renamed by a deletion
-	gone       bool         // the log was deleted
-	failed     error        // why it was not merged: its entries are put aside until it is opened; or nil
-	scanned    []scanned    // what the scan found, as far as entries overlap it
-	from       int64        // the scan began at this offset
-	out        mergeWriter
+	entries    []replayEntry // in order of sequence
+	at         int           // the first that is not done
+	spilled    bool          // some come from a spill
+	unreadable bool          // a part of the spill is corrupt
+	highest    int64         // highest D that an entry of the log's generation recorded
+	last       place         // where its last entry was found
+	problem    error         // why the log cannot be proven complete, or nil
+	doubt      error         // why it cannot be, unless all of its entries follow; or nil
+	deleted    bool          // its directory was found renamed by a deletion
+	gone       bool          // the log was deleted
+	failed     error         // why it was not merged: its entries are put aside until it is opened; or nil
+	scanned    []scanned     // what the scan found, as far as entries overlap it
+	from       int64         // the scan began at this offset
+	out        replayWriter
 	result     segment.CheckpointLog
 	records    int64   // that were written to the segments, which lacked them
 	survey     *survey // what opening the log need not look for again, or nil
@@ -45,8 +45,8 @@ type merge struct {
 	tailStays bool // what follows the end in the segments could not be kept, so it was not erased
 }
 
-// mergeEntry is an entry and its batches.
-type mergeEntry struct {
+// replayEntry is an entry and its batches.
+type replayEntry struct {
 	journal.Entry
 	at     place
 	data   []byte
@@ -64,7 +64,7 @@ type scanned struct {
 }
 
 // run merges one log.
-func (g *merge) run(j *job, s *shard) error {
+func (g *logReplay) run(j *job, s *shard) error {
 	id := g.id
 	s.opening[id] = true
 	defer delete(s.opening, id)
@@ -100,10 +100,10 @@ func (k *keeper) entryOf(id LogID) segment.CheckpointLog {
 
 // runLog finds the log's end in its segments and the journal, and writes what the
 // segments lack.
-func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
+func (g *logReplay) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	l.gen, l.start, l.side.epochsSaved = manifest.Gen, manifest.Start, slices.Clone(manifest.Epochs)
 	l.memory = logMemory{damages: manifest.Damages, scrubbedMillis: manifest.ScrubbedMillis} // dropping a segment writes it again
-	r := recovery{log: l, manifest: manifest, merge: g}
+	r := recovery{log: l, manifest: manifest, logReplay: g}
 	if err := r.takeFiles(j); err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 }
 
 // goesOn returns the offset at which the next entry begins, if everything below it was durable; else 0.
-func (g *merge) goesOn(gen uint64) int64 {
+func (g *logReplay) goesOn(gen uint64) int64 {
 	if g.at < len(g.entries) {
 		if e := &g.entries[g.at]; e.Gen == gen && e.PreviousEnd <= g.highest {
 			return e.PreviousEnd
@@ -161,7 +161,7 @@ func (g *merge) goesOn(gen uint64) int64 {
 }
 
 // bytes is how much the journal has of the log.
-func (g *merge) bytes() int64 {
+func (g *logReplay) bytes() int64 {
 	sum := 0
 	for i := range g.entries {
 		sum += len(g.entries[i].data)
@@ -172,7 +172,7 @@ func (g *merge) bytes() int64 {
 // resolve decides a doubt when the log's end is known: an entry that does not follow says that
 // something between is missing, and it may have been acknowledged. (Its D may not tell: D
 // waits for the names of segments.) Without damage such a gap is of batches that never were.
-func (g *merge) resolve(gen uint64, end int64) {
+func (g *logReplay) resolve(gen uint64, end int64) {
 	if g.doubt == nil || g.problem != nil {
 		return
 	}
@@ -185,7 +185,7 @@ func (g *merge) resolve(gen uint64, end int64) {
 }
 
 // conclude judges what was merged, and destroys what lies behind it.
-func (g *merge) conclude(j *job, l *Log, r *recovery) error {
+func (g *logReplay) conclude(j *job, l *Log, r *recovery) error {
 	end := l.next.offset
 	g.resolve(l.gen, end)
 	g.tail.end = end
@@ -230,7 +230,7 @@ func (g *merge) conclude(j *job, l *Log, r *recovery) error {
 }
 
 // overlap compares a batch of an entry with what the scan found at its place.
-func (g *merge) overlap(batch record.Batch) error {
+func (g *logReplay) overlap(batch record.Batch) error {
 	low, high := 0, len(g.scanned)
 	for low < high {
 		if middle := (low + high) / 2; g.scanned[middle].base < batch.BaseOffset() {
@@ -248,7 +248,7 @@ func (g *merge) overlap(batch record.Batch) error {
 }
 
 // note remembers a batch that the scan found.
-func (g *merge) note(batch record.Batch) {
+func (g *logReplay) note(batch record.Batch) {
 	if len(g.entries) > 0 {
 		g.scanned = append(g.scanned, scanned{base: batch.BaseOffset(), crc: batch.CRC(), bytes: len(batch)})
 	}
@@ -257,7 +257,7 @@ func (g *merge) note(batch record.Batch) {
 // extend writes entries that follow behind position to f, as far as they do, and
 // none at or above upTo, where the next segment begins. It returns where they end.
 func (r *recovery) extend(j *job, f *segmentFile, position, upTo int64) (int64, error) {
-	g, l, x := r.merge, r.log, f.index
+	g, l, x := r.logReplay, r.log, f.index
 	g.out.begin(f, position, &r.walker)
 	defer j.releaseStep()
 	for ; g.at < len(g.entries); g.at++ {
@@ -286,7 +286,7 @@ func (r *recovery) extend(j *job, f *segmentFile, position, upTo int64) (int64, 
 	return g.out.position, nil
 }
 
-func (g *merge) damaged(e *mergeEntry) {
+func (g *logReplay) damaged(e *replayEntry) {
 	if g.problem == nil {
 		g.problem = &segment.CorruptError{File: "commit journal", Reason: fmt.Sprintf("the batches from offset %d on, in frame %d, are damaged", e.FirstOffset, e.at.sequence)}
 	}
@@ -294,8 +294,8 @@ func (g *merge) damaged(e *mergeEntry) {
 
 // extendBy writes those batches of an entry that lie above the end; more is false when
 // one belongs to the next segment.
-func (r *recovery) extendBy(j *job, e *mergeEntry, upTo int64) (more bool, err error) {
-	g, l := r.merge, r.log
+func (r *recovery) extendBy(j *job, e *replayEntry, upTo int64) (more bool, err error) {
+	g, l := r.logReplay, r.log
 	f := g.out.file
 	x := f.index
 	for data := e.data; len(data) > 0; {

@@ -85,7 +85,7 @@ func endsLike(f, rescued *journal.Frame) bool {
 }
 
 // takeCorrupt keeps the intact batches of frames with a corrupt or missing header.
-func (m *merging) takeCorrupt(rescued, headerless []journal.Frame) {
+func (m *journalReplay) takeCorrupt(rescued, headerless []journal.Frame) {
 	m.takeIntact(rescued)
 	for i := range rescued {
 		m.corrupt = m.corrupt || rescued[i].Verified() // a torn table cannot be restored
@@ -99,7 +99,7 @@ func (m *merging) takeCorrupt(rescued, headerless []journal.Frame) {
 
 // takeHeaderless leaves out what an earlier lap has written: entries that are checkpointed, and those of deleted logs.
 // An unknown log id may also be corrupt, but only if no later lap has overwritten the start of the frame.
-func (m *merging) takeHeaderless(f *journal.Frame) {
+func (m *journalReplay) takeHeaderless(f *journal.Frame) {
 	_, _, startIntact := f.At(0)
 	k := &m.shard.keeper
 	for n := range f.Len() {
@@ -110,7 +110,7 @@ func (m *merging) takeHeaderless(f *journal.Frame) {
 		if m.mayExist(e.LogID) {
 			m.of(e.LogID).tail.addIntact(f, n)
 		} else if batches, _ := f.Intact(n); startIntact && len(batches) > 0 {
-			m.unassigned = append(m.unassigned, mergeEntry{Entry: e, data: batches, whole: true})
+			m.unassigned = append(m.unassigned, replayEntry{Entry: e, data: batches, whole: true})
 		}
 	}
 }

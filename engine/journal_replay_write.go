@@ -6,12 +6,12 @@ import (
 	"ringlog/record"
 )
 
-// mergeWriteGrowth is how much larger the next write of a log may be on a slow device.
-const mergeWriteGrowth = 4
+// replayWriteGrowth is how much larger the next write of a log may be on a slow device.
+const replayWriteGrowth = 4
 
-// mergeWriter writes batches behind the end of a segment in large pieces. It
+// replayWriter writes batches behind the end of a segment in large pieces. It
 // keeps what lies behind them in their last block: that may be valid.
-type mergeWriter struct {
+type replayWriter struct {
 	file     *segmentFile
 	position int64  // behind the last batch put
 	start    int64  // of memory[0] in the file
@@ -23,20 +23,20 @@ type mergeWriter struct {
 }
 
 // begin goes on at position of f.
-func (w *mergeWriter) begin(f *segmentFile, position int64, read *walker) {
+func (w *replayWriter) begin(f *segmentFile, position int64, read *walker) {
 	w.walker = read
 	w.file, w.position, w.start = f, position, plan.RoundDown(position)
 	w.loaded, w.dirty = false, false
 }
 
 // release gives the memory back for others. REQUIRES: no write is in flight.
-func (w *mergeWriter) release() {
+func (w *replayWriter) release() {
 	giveWalkMemory(w.memory)
 	w.memory = nil
 }
 
 // put takes a batch; it is written by a later put, or by flush.
-func (w *mergeWriter) put(j *job, batch record.Batch) error {
+func (w *replayWriter) put(j *job, batch record.Batch) error {
 	if !w.loaded {
 		if err := w.load(j, int64(len(batch))); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (w *mergeWriter) put(j *job, batch record.Batch) error {
 		if err := w.flush(j); err != nil {
 			return err
 		}
-		step := min(j.claimStep(), mergeWriteGrowth*int64(len(w.memory)))
+		step := min(j.claimStep(), replayWriteGrowth*int64(len(w.memory)))
 		if need = max(w.position-w.start+int64(len(batch)), step); need > int64(len(w.memory)) {
 			grown := disk.AlignedBytes(int(plan.PowerOfTwo(need)))
 			copy(grown, w.memory[:w.position-w.start])
@@ -60,9 +60,9 @@ func (w *mergeWriter) put(j *job, batch record.Batch) error {
 }
 
 // load reads the block in which the segment ends.
-func (w *mergeWriter) load(j *job, bytes int64) error {
+func (w *replayWriter) load(j *job, bytes int64) error {
 	if w.memory == nil {
-		w.memory = takeWalkMemory(min(plan.PowerOfTwo(bytes+plan.BlockBytes), mergeWriteBytes))
+		w.memory = takeWalkMemory(min(plan.PowerOfTwo(bytes+plan.BlockBytes), replayWriteBytes))
 	}
 	if known := w.walker.lastBlock(w.file, w.position); known != nil {
 		copy(w.memory, known)
@@ -83,7 +83,7 @@ func (w *mergeWriter) load(j *job, bytes int64) error {
 }
 
 // flush writes what was put.
-func (w *mergeWriter) flush(j *job) error {
+func (w *replayWriter) flush(j *job) error {
 	if !w.dirty {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (w *mergeWriter) flush(j *job) error {
 }
 
 // write stores data at w.start. The large steps of a slow device pass the scheduler, which finds how many pieces fill it.
-func (w *mergeWriter) write(j *job, data []byte) error {
+func (w *replayWriter) write(j *job, data []byte) error {
 	if j.stepBytes() > 0 && len(data) > plan.PieceBytes {
 		return j.writePieces(w.file.file, data, w.start, &j.shard.counters.otherBytes)
 	}
@@ -124,7 +124,7 @@ func (w *mergeWriter) write(j *job, data []byte) error {
 }
 
 // fillLastBlock keeps what the file has behind the end in the last block.
-func (w *mergeWriter) fillLastBlock(j *job) error {
+func (w *replayWriter) fillLastBlock(j *job) error {
 	last := plan.RoundDown(w.position)
 	if last == w.position {
 		return nil

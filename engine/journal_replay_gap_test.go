@@ -188,7 +188,7 @@ func TestRemainsOfALostOrDeletedLogAreNotKept(t *testing.T) {
 		"truncated":        {logs: []segment.CheckpointLog{{LogID: numbered(0), Gen: 2}}},
 		"not checkpointed": {logs: []segment.CheckpointLog{{LogID: numbered(0), Gen: 1, Durable: 1}}, kept: true},
 	} {
-		m := merging{shard: new(shard), boot: new(boot), byID: map[LogID]*merge{}}
+		m := journalReplay{shard: new(shard), boot: new(boot), byID: map[LogID]*logReplay{}}
 		m.shard.keeper.setLoaded(c.logs)
 		m.takeCorrupt(nil, []journal.Frame{remains[0].Clone()})
 		if kept := len(m.logs) > 0 && len(m.logs[0].tail.doubtful) > 0; kept != c.kept || len(m.unassigned) > 0 {

@@ -45,7 +45,7 @@ func isDoubtful(name string) bool {
 }
 
 // keepDoubtful must succeed before a checkpoint gives up the frames.
-func (m *merging) keepDoubtful(j *job) error {
+func (m *journalReplay) keepDoubtful(j *job) error {
 	entries := slices.Clone(m.unassigned)
 	for _, g := range m.logs {
 		for _, e := range g.tail.doubtful {

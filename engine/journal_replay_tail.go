@@ -15,14 +15,14 @@ import (
 
 // journalTail is what the dropped frames have of one log.
 type journalTail struct {
-	entries []mergeEntry
+	entries []replayEntry
 	// The log's generation and end offset, or 0 if the replay could not tell.
 	gen uint64
 	end int64
 	// torn says that the segments have an incomplete batch, which may be what keeps later entries from following.
 	torn bool
 	// doubtful are entries with intact batches that may belong to other logs.
-	doubtful []mergeEntry
+	doubtful []replayEntry
 	// corrected says that an entry had a flipped bit, and crashOnly that the disk's journals show nothing but a crash.
 	corrected, crashOnly bool
 }
@@ -32,22 +32,22 @@ func (t *journalTail) addIntact(f *journal.Frame, k int) {
 	e, data, whole := f.At(k)
 	if batches, proven := f.Intact(k); proven {
 		t.corrected = t.corrected || !whole && len(batches) == len(data)
-		t.entries = append(t.entries, mergeEntry{Entry: e, data: batches})
+		t.entries = append(t.entries, replayEntry{Entry: e, data: batches})
 	} else if len(batches) > 0 {
-		t.doubtful = append(t.doubtful, mergeEntry{Entry: e, data: batches, whole: true})
+		t.doubtful = append(t.doubtful, replayEntry{Entry: e, data: batches, whole: true})
 	}
 }
 
 // crashOnly reports whether interrupted writes explain the state of the journals and staging files. One corrupt frame
 // makes the replay drop entries of any log, so the result holds for the whole disk.
-func (m *merging) crashOnly() bool {
+func (m *journalReplay) crashOnly() bool {
 	return m.witnessed() && len(m.harmed) == 0 && !m.corrupt &&
 		!slices.ContainsFunc(m.rings, func(r *ring) bool { return r.corrupt }) &&
-		!slices.ContainsFunc(m.logs, func(g *merge) bool { return g.tail.corrected })
+		!slices.ContainsFunc(m.logs, func(g *logReplay) bool { return g.tail.corrected })
 }
 
 // judgeTails passes crashOnly to the logs. REQUIRES: all frames are taken.
-func (m *merging) judgeTails() {
+func (m *journalReplay) judgeTails() {
 	crashOnly := m.crashOnly()
 	for _, g := range m.logs {
 		g.tail.crashOnly = crashOnly
@@ -55,12 +55,12 @@ func (m *merging) judgeTails() {
 }
 
 // interrupted is TornTail.Interrupted for a log in a replay.
-func (g *merge) interrupted() bool {
+func (g *logReplay) interrupted() bool {
 	return g.tail.crashOnly && !g.spilled && g.problem == nil && g.failed == nil
 }
 
 // takeDropped hands the entries of a ring's dropped frames to their logs.
-func (m *merging) takeDropped(r *ring) {
+func (m *journalReplay) takeDropped(r *ring) {
 	if m.shard.options.KeepTail == nil {
 		return
 	}
@@ -69,11 +69,11 @@ func (m *merging) takeDropped(r *ring) {
 }
 
 // takeIntact keeps the intact batches of frames that the replay cannot use.
-func (m *merging) takeIntact(frames []journal.Frame) {
+func (m *journalReplay) takeIntact(frames []journal.Frame) {
 	for _, f := range frames {
 		for k := range f.Len() {
 			if e, data, _ := f.At(k); !f.Verified() {
-				m.unassigned = append(m.unassigned, mergeEntry{Entry: e, data: data, whole: true})
+				m.unassigned = append(m.unassigned, replayEntry{Entry: e, data: data, whole: true})
 			} else if m.mayExist(e.LogID) {
 				m.of(e.LogID).tail.addIntact(&f, k)
 			}
@@ -103,7 +103,7 @@ func (r *ring) needed() (frames []journal.Frame) {
 }
 
 // keepTails must succeed before a checkpoint gives up the frames.
-func (m *merging) keepTails(j *job) error {
+func (m *journalReplay) keepTails(j *job) error {
 	s := m.shard
 	for _, g := range m.logs {
 		batches := g.unreplayed()
@@ -133,17 +133,17 @@ func (m *merging) keepTails(j *job) error {
 }
 
 // unreplayed returns the intact batches that only the journal has after the log's end, and that no spill will keep.
-func (g *merge) unreplayed() (batches []record.Batch) {
+func (g *logReplay) unreplayed() (batches []record.Batch) {
 	entries, gen, next := g.tail.entries, g.tail.gen, g.tail.end
 	if g.gone {
 		return nil
 	}
 	if g.problem == nil && g.failed == nil {
 		// A staged entry may have been acknowledged, whatever became of the batches before it. So may one in a spill.
-		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return !g.tail.torn && !e.staged && !e.salvageable })
+		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e replayEntry) bool { return !g.tail.torn && !e.staged && !e.salvageable })
 		entries = slices.Concat(entries, unused)
 	} else if g.unreadable { // putAside adds nothing to that spill
-		entries = slices.Concat(entries, slices.DeleteFunc(slices.Clone(g.entries), func(e mergeEntry) bool { return e.salvageable }))
+		entries = slices.Concat(entries, slices.DeleteFunc(slices.Clone(g.entries), func(e replayEntry) bool { return e.salvageable }))
 		if g.failed != nil { // what the replay wrote may not be durable
 			next = 0
 		}
