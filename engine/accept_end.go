@@ -164,13 +164,13 @@ func (j *job) extendFile(directory, name string, size int64) error {
 // the checkpoint entry and the spill obsolete.
 func (r *recovery) acceptEnd(j *job) error {
 	l, s := r.log, r.log.shard
-	l.cut = cutting{active: true, offset: l.next.offset}
+	l.truncation = truncation{active: true, offset: l.next.offset}
 	for _, later := range r.manifest.Segments[len(l.segments):] {
 		f := l.newFile(later.Name(segment.LogSuffix))
 		f.Summary = later
 		l.segments = append(l.segments, f)
 	}
-	end, err := l.findCut(j)
+	end, err := l.findTruncationPoint(j)
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (r *recovery) acceptEnd(j *job) error {
 	if err := l.keepSpill(j, end.offset); err != nil {
 		return err
 	}
-	if err := r.resumeCut(j); err != nil {
+	if err := r.resumeTruncation(j); err != nil {
 		return err
 	}
 	return s.discardSpill(j, l.id)

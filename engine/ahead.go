@@ -50,7 +50,7 @@ const aheadLogsMin = 512
 // readAhead reads a field of each cache line of the log that an append touches.
 func (l *Log) readAhead() int64 {
 	return l.published.next.Load() + l.config.SegmentBytes + int64(l.gen) + int64(l.epochLead) +
-		l.cut.offset + int64(l.number) + l.durable + l.flushed.offset + l.completed.offset + l.next.offset + l.next.batches +
+		l.truncation.offset + int64(l.number) + l.durable + l.flushed.offset + l.completed.offset + l.next.offset + l.next.batches +
 		l.tail.size + l.writes.submitted.offset + int64(l.writes.count) + l.space.lookAt +
 		l.journaled.offset + l.entriesDurable + l.side.bytes + int64(l.jobs) + l.dirtyCounted
 }

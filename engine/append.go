@@ -177,7 +177,7 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	if l.shard.device.blocked {
 		return false, l.noSpace(errDiskStalled)
 	}
-	if l.cut.active || l.leaving || l.shard.fileCheck.halted {
+	if l.truncation.active || l.leaving || l.shard.fileCheck.halted {
 		l.lacks = stages.LogChange
 		return false, nil
 	}

@@ -114,7 +114,7 @@ func (f *segmentFile) excessBytes(b plan.Budget) int64 {
 
 // mayShrink reports whether l is still the shard's, and its files may be truncated now.
 func (s *shard) mayShrink(l *Log) bool {
-	return s.names[l.id] == l && !s.closing && l.usable() == nil && !l.leaving && !l.cut.active
+	return s.names[l.id] == l && !s.closing && l.usable() == nil && !l.leaving && !l.truncation.active
 }
 
 // excessFiles returns the files that hold more than b allows.

@@ -43,7 +43,7 @@ func (e *Engine) StartAdvance(l *Log, offset int64, done func(error)) {
 // for StartAdvance.
 func (e *Engine) StartRewind(l *Log, offset int64, done func(error)) {
 	e.startOnLog(l, done, func(j *job) error {
-		if err := j.until(func() bool { return !l.cut.active && (offset >= l.highWatermark || !l.retaining) }); err != nil {
+		if err := j.until(func() bool { return !l.truncation.active && (offset >= l.highWatermark || !l.retaining) }); err != nil {
 			return err
 		}
 		if offset < l.segments[0].BaseOffset {

@@ -32,16 +32,16 @@ import (
 
 // oracle knows what must and what may be in the log.
 type oracle struct {
-	acked     map[int64]record.Batch // by base offset; must be there
-	submitted map[uint32]bool        // by checksum; may be there
-	gone      map[uint32]bool        // by checksum; cut, durably: must not be there
-	start     int64                  // at least, after an acknowledged DeleteRecords
-	startMax  int64                  // at most, after one that was not acknowledged
-	cutting   int64                  // a truncation that was not acknowledged, or -1
+	acked      map[int64]record.Batch // by base offset; must be there
+	submitted  map[uint32]bool        // by checksum; may be there
+	gone       map[uint32]bool        // by checksum; cut, durably: must not be there
+	start      int64                  // at least, after an acknowledged DeleteRecords
+	startMax   int64                  // at most, after one that was not acknowledged
+	truncation int64                  // a truncation that was not acknowledged, or -1
 }
 
 func newOracle() *oracle {
-	return &oracle{acked: map[int64]record.Batch{}, submitted: map[uint32]bool{}, gone: map[uint32]bool{}, cutting: -1}
+	return &oracle{acked: map[int64]record.Batch{}, submitted: map[uint32]bool{}, gone: map[uint32]bool{}, truncation: -1}
 }
 
 // check compares what a recovered log holds, from its start to its end.
@@ -49,7 +49,7 @@ func (o *oracle) check(found []record.Batch, f Frontiers) error {
 	if f.HighWatermark != f.Next || f.Durable != f.Next {
 		return fmt.Errorf("after recovery the frontiers are %+v", f)
 	}
-	if f.Start < o.start && o.cutting < 0 || f.Start > max(o.start, o.startMax) {
+	if f.Start < o.start && o.truncation < 0 || f.Start > max(o.start, o.startMax) {
 		return fmt.Errorf("the log starts at %d, want [%d, %d]", f.Start, o.start, o.startMax)
 	}
 	at := map[int64]record.Batch{}
@@ -71,7 +71,7 @@ func (o *oracle) check(found []record.Batch, f Frontiers) error {
 		return fmt.Errorf("batches end at %d, the log at %d", next, f.Next)
 	}
 	for base, want := range o.acked {
-		if want.LastOffset() < f.Start || o.cutting >= 0 && want.LastOffset() >= o.cutting {
+		if want.LastOffset() < f.Start || o.truncation >= 0 && want.LastOffset() >= o.truncation {
 			continue
 		}
 		got, ok := at[base]
@@ -98,7 +98,7 @@ func (o *oracle) settleWith(found []record.Batch, f Frontiers) {
 			o.gone[crc] = true
 		}
 	}
-	o.start, o.startMax, o.cutting = f.Start, f.Start, -1
+	o.start, o.startMax, o.truncation = f.Start, f.Start, -1
 }
 
 // voyage is one log through several lives.
@@ -265,18 +265,18 @@ func (v *voyage) append(size int) {
 // truncate cuts, and forgets what is cut.
 func (v *voyage) truncate(offset int64) error {
 	v.note("truncate %d", offset)
-	v.oracle.cutting = offset
+	v.oracle.truncation = offset
 	if err := v.step.Truncate(context.Background(), LogID{1}, offset); err != nil {
 		return err
 	}
-	v.oracle.cutting = -1
+	v.oracle.truncation = -1
 	return nil
 }
 
 // truncated takes the moment in which a cut is durable: what was acknowledged
 // above it must not come back, what is acknowledged from now on must stay.
 func (v *voyage) truncated(end int64) {
-	v.oracle.cutting = -1
+	v.oracle.truncation = -1
 	v.oracle.start = min(v.oracle.start, end) // a batch that holds start and cut goes as a whole
 	for base, b := range v.oracle.acked {
 		if base >= end {

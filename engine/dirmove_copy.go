@@ -21,12 +21,12 @@ var errCopyOutdated = errors.New("engine: a file changed while it was copied")
 // fileVersion identifies the content of one of a log's files. A segment only grows while its version stays the same,
 // and any other file is unchanged, or replaced by an equivalent snapshot. Preallocated space and spare files are not copied.
 type fileVersion struct {
-	name    string
-	segment *segmentFile // nil for a snapshot
-	records bool         // the segment itself, not an index
-	cuts    uint64       // segmentFile.cuts; of a snapshot, the log's generation
-	saved   int64        // of the index of an unsealed segment: 1 + the offset of the last save
-	patches uint64       // of a snapshot: logSide.patches
+	name     string
+	segment  *segmentFile // nil for a snapshot
+	records  bool         // the segment itself, not an index
+	revision uint64       // segmentFile.revision; of a snapshot, the log's generation
+	saved    int64        // of the index of an unsealed segment: 1 + the offset of the last save
+	patches  uint64       // of a snapshot: logSide.patches
 }
 
 // fileCopy is the state of a file on the target.
@@ -49,9 +49,9 @@ func (l *Log) fileVersions() (files []fileVersion) {
 		if !f.named {
 			break
 		}
-		files = append(files, fileVersion{name: f.name, segment: f, records: true, cuts: f.cuts})
+		files = append(files, fileVersion{name: f.name, segment: f, records: true, revision: f.revision})
 		for _, suffix := range [...]string{segment.IndexSuffix, segment.TimeIndexSuffix} {
-			index := fileVersion{name: f.Name(suffix), segment: f, cuts: f.cuts}
+			index := fileVersion{name: f.Name(suffix), segment: f, revision: f.revision}
 			if !f.Sealed {
 				index.saved = l.side.saved.offset + 1
 			}
@@ -59,7 +59,7 @@ func (l *Log) fileVersions() (files []fileVersion) {
 		}
 	}
 	for _, offset := range l.side.snapshots {
-		files = append(files, fileVersion{name: segment.FileName(offset, segment.SnapshotSuffix), cuts: l.gen, patches: l.side.patches})
+		files = append(files, fileVersion{name: segment.FileName(offset, segment.SnapshotSuffix), revision: l.gen, patches: l.side.patches})
 	}
 	return files
 }
@@ -68,7 +68,7 @@ func (l *Log) fileVersions() (files []fileVersion) {
 func (m *dirMove) remaining() (bytes int64) {
 	for _, f := range m.log.segments {
 		bytes += f.Bytes
-		if c := m.copies[f.name]; c != nil && c.segment == f && c.cuts == f.cuts {
+		if c := m.copies[f.name]; c != nil && c.segment == f && c.revision == f.revision {
 			bytes -= c.done
 		}
 	}
@@ -78,7 +78,7 @@ func (m *dirMove) remaining() (bytes int64) {
 // copyRound brings the target up to what the segments hold now. The files are synced, their directory is not.
 func (m *dirMove) copyRound(j *job) error {
 	l := m.log
-	if err := m.await(j, moveStall, func() bool { return !l.cut.active }); err != nil {
+	if err := m.await(j, moveStall, func() bool { return !l.truncation.active }); err != nil {
 		return err
 	}
 	// A busy log soon replaces its snapshots and its last indexes. On a slow disk, they would cost each round seconds.

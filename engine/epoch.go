@@ -53,8 +53,8 @@ func (l *Log) takeEpochs(epochs []segment.Epoch, offset int64) {
 	}
 }
 
-// cutEpochs forgets the epochs that began at or above offset.
-func (l *Log) cutEpochs(offset int64) {
+// truncateEpochs forgets the epochs that began at or above offset.
+func (l *Log) truncateEpochs(offset int64) {
 	n := len(l.epochs)
 	for n > 0 && l.epochs[n-1].Start >= offset {
 		n--

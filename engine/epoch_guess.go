@@ -88,7 +88,7 @@ func (l *Log) epochGuess(d damage) EpochGuess {
 func (l *Log) correctEpochs(d damage, from, to int64, epoch int32) {
 	if len(l.side.epochsGuessed) > 0 && to > l.start {
 		l.epochs = l.epochGuess(d).Correct(l.epochs, from, to, epoch)
-		l.cutEpochs(l.next.offset)
+		l.truncateEpochs(l.next.offset)
 	}
 }
 
@@ -117,7 +117,7 @@ func (l *Log) dropUnissuedEpoch(j *job, epoch int32) error {
 		return nil
 	}
 	start := l.epochs[len(l.epochs)-1].Start
-	l.cutEpochs(start)
+	l.truncateEpochs(start)
 	l.noteEpoch(epoch, start)
 	if err := l.findDamage(j, l.segments[l.segmentAt(start)], start); !errors.Is(err, ErrCorrupt) {
 		return err

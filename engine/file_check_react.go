@@ -49,7 +49,7 @@ func (l *Log) verifyFiles(j *job) {
 			_ = l.noteDamage(f, f.begin(), f.end(), record.ErrShort)
 		}
 	}
-	if l.meta.tampered(found.manifest, found.manifestVersion) && !l.cut.active {
+	if l.meta.tampered(found.manifest, found.manifestVersion) && !l.truncation.active {
 		s.warnRewrite(&l.meta)
 		l.metaEnded("rewriting log.meta", l.writeManifest(j))
 	}

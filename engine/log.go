@@ -39,36 +39,36 @@ type Log struct {
 	usage   usage // see Usage
 
 	// Everything below belongs to the shard.
-	shard          *shard
-	directory      string
-	config         LogConfig
-	replica        Replica
-	plain          bool   // LogSpec.Plain
-	acceptsEnd     bool   // it is opened by Engine.AcceptEnd
-	gen            uint64 // raised by every truncation
-	epochs         []segment.Epoch
-	epochLead      int32 // the highest epoch given by Lead since the log was opened; -1 before
-	failed         error // why it is poisoned, or nil; the first error stays
-	closed         error // why it is closed, or nil
-	sealed         error // why it takes no more appends while it closes, or nil
-	settled        bool  // nothing will be written any more: the checkpoint may say so
-	retaining      bool  // a retention job runs
-	recycling      int   // jobs that recycle files which have left the log
-	cleaning       logCleaning
-	timed          timedAppends
-	lacks          stages.Cause // why the last append that had to wait found no room
-	fence          error        // why recovery fenced the log, or nil
-	damages        []damage     // ranges that were found corrupt; readers of others go on
-	damagesCounted int64        // of them in counters.damages
-	damageLock     jobLock      // held by the job that looks for them
-	repair         logRepair
-	memory         logMemory
-	fileCheck      logFileCheck
-	assumedStart   int64       // the offset of its start marker, or 0
-	scrubbed       uint64      // the pass of its shard's scrubber that has looked at it
-	cut            cutting     // the truncation under way
-	beforeCut      *durableEnd // set while the device may have the end from before a truncation or reset, or the new one
-	leaving        bool        // it is about to live on another shard: appends wait
+	shard            *shard
+	directory        string
+	config           LogConfig
+	replica          Replica
+	plain            bool   // LogSpec.Plain
+	acceptsEnd       bool   // it is opened by Engine.AcceptEnd
+	gen              uint64 // raised by every truncation
+	epochs           []segment.Epoch
+	epochLead        int32 // the highest epoch given by Lead since the log was opened; -1 before
+	failed           error // why it is poisoned, or nil; the first error stays
+	closed           error // why it is closed, or nil
+	sealed           error // why it takes no more appends while it closes, or nil
+	settled          bool  // nothing will be written any more: the checkpoint may say so
+	retaining        bool  // a retention job runs
+	recycling        int   // jobs that recycle files which have left the log
+	cleaning         logCleaning
+	timed            timedAppends
+	lacks            stages.Cause // why the last append that had to wait found no room
+	fence            error        // why recovery fenced the log, or nil
+	damages          []damage     // ranges that were found corrupt; readers of others go on
+	damagesCounted   int64        // of them in counters.damages
+	damageLock       jobLock      // held by the job that looks for them
+	repair           logRepair
+	memory           logMemory
+	fileCheck        logFileCheck
+	assumedStart     int64       // the offset of its start marker, or 0
+	scrubbed         uint64      // the pass of its shard's scrubber that has looked at it
+	truncation       truncation  // the truncation under way
+	beforeTruncation *durableEnd // set while the device may have the end from before a truncation or reset, or the new one
+	leaving          bool        // it is about to live on another shard: appends wait
 
 	// Segments, ascending; the last is active. prepared space for the next one
 	// is coming, and spares are freed segments that become coming ones.
@@ -157,7 +157,7 @@ type segmentFile struct {
 
 	linkedUntil time.Duration // it had other hard links, so it gives no space back until then
 
-	cuts          uint64         // changes of its stored bytes: truncations that ended in it, and repairs
+	revision      uint64         // changes of its stored bytes: truncations that ended in it, and repairs
 	writtenTo     int64          // position at which the highest completed write ends
 	writesDone    uint64         // writes that have completed
 	writesFlushed uint64         // those of them that a finished flush covers

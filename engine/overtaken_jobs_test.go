@@ -117,12 +117,12 @@ func (r *overtakeRig) quarantine() {
 // recheck puts the log into the state after a restart, when only the manifest knows the corrupt batch.
 func (r *overtakeRig) recheck() {
 	l, f := r.log, r.log.segments[1]
-	cuts := f.cuts
+	cuts := f.revision
 	l.memory.damages, l.damages = l.damagesFound(), nil
 	l.noteDamages()
 	l.recall()
 	r.await(func() bool { return l.memory.damages == nil })
-	if l.closed == nil && !f.gone && f.cuts == cuts && l.damagedAt(overtakeDamaged) == nil {
+	if l.closed == nil && !f.gone && f.revision == cuts && l.damagedAt(overtakeDamaged) == nil {
 		r.Error("the corrupt batch has been forgotten")
 	}
 }

@@ -46,9 +46,9 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	} else if last := l.active; last.Sealed && r.isComplete(last) {
 		l.setEnd(mark{segment: last, position: last.Bytes, offset: last.NextOffset})
 	}
-	l.takeEpochs(r.epochs, max(l.next.offset, l.cut.offset)) // the scan ends at damage below a cut, which does not
-	if l.cut.active {
-		if err := r.resumeCut(j); err != nil {
+	l.takeEpochs(r.epochs, max(l.next.offset, l.truncation.offset)) // the scan ends at damage below a cut, which does not
+	if l.truncation.active {
+		if err := r.resumeTruncation(j); err != nil {
 			return err
 		}
 	}
@@ -278,7 +278,7 @@ func (r *recovery) scan(j *job) error {
 		f.Bytes, f.NextOffset = position, f.index.NextOffset
 		f.MaxTimestamp, f.MaxTimestampOffset = f.index.MaxTimestamp, f.index.MaxTimestampOffset
 	}
-	if end.segment.Sealed && !l.cut.active {
+	if end.segment.Sealed && !l.truncation.active {
 		return r.afterSealed(end)
 	}
 	l.setEnd(end)

@@ -149,7 +149,7 @@ func (s *shard) releaseSpares() {
 	}
 	enough := !s.space.known || free-plan.PrepareStepMin >= s.space.min
 	for _, l := range s.logs {
-		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.cut.active || l.space.preparing || l.space.resizing.held {
+		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.truncation.active || l.space.preparing || l.space.resizing.held {
 			continue
 		}
 		if idle := l.space.full == nil && s.since(l.active.appendedAt) > reliefPeriod; enough || idle {

@@ -163,7 +163,7 @@ type ReplicaState struct {
 func (e *Engine) ReplicaState(ctx context.Context, id LogID) (ReplicaState, error) {
 	var captured capturedState
 	state, err := askLog(ctx, e, id, func(j *job, l *Log) (ReplicaState, error) {
-		err := l.awaitCut(j)
+		err := l.awaitTruncation(j)
 		mirrored := l.config.MirroredBelow > 0
 		captured = l.captureState()
 		return ReplicaState{OffsetRange{l.start, l.next.offset}, nil, !l.incomplete(),

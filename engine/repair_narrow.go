@@ -121,7 +121,7 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 		return err
 	}
 	l.storeIndex(j, f, f.index)
-	f.cuts++ // a move may have copied the old index, or a corrupt file that has been replaced since
+	f.revision++ // a move may have copied the old index, or a corrupt file that has been replaced since
 	return r.saveManifest()
 }
 

@@ -245,9 +245,9 @@ func (p *patcher) overwrite(d damage, batches []byte) error {
 	}
 	l.expose(d.from.offset)
 	l.leaveBehind(l.segments[:l.segmentAt(f.BaseOffset)+1]) // memory may have the original of what a gap replaces
-	f.cuts++                                                // a move to another disk copies the file again
+	f.revision++                                            // a move to another disk copies the file again
 	err = p.writeBlocks(file, size, d.from.position, batches)
-	f.cuts++
+	f.revision++
 	if err := cmp.Or(err, j.close(file)); err != nil {
 		return fmt.Errorf("engine: patch %s: %w", f.path(), err)
 	}

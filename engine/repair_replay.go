@@ -115,7 +115,7 @@ func (r *repair) finishReplay(x *forkedReplay) error {
 	if !l.repair.stale {
 		return nil
 	}
-	if err := l.awaitCut(j); err != nil || l.usable() != nil || j.shard.closing {
+	if err := l.awaitTruncation(j); err != nil || l.usable() != nil || j.shard.closing {
 		return cmp.Or(err, l.usable(), ErrClosed)
 	}
 	err := l.holdAppends(j, l.next.offset, func() error {

@@ -37,7 +37,7 @@ func (e *Engine) ResetPlain(ctx context.Context, id LogID, offset int64) error {
 //
 // The manifest is the commit point. Recovery removes the files on the other side of it.
 func (l *Log) reset(j *job, to Reset) error {
-	if err := l.awaitCut(j); err != nil {
+	if err := l.awaitTruncation(j); err != nil {
 		return err
 	}
 	// After a crash, the old log would take a snapshot at one of its offsets for its own. Those of a plain log are all alike.
@@ -61,7 +61,7 @@ func (l *Log) prepareReset(j *job, to Reset) (*segmentFile, error) {
 	if err := j.restoreState(l.replica, to.Snapshot); err != nil {
 		return nil, err
 	}
-	if err := l.cutSideState(j, mark{segment: l.active, offset: to.Offset - 1}); err != nil {
+	if err := l.truncateSideState(j, mark{segment: l.active, offset: to.Offset - 1}); err != nil {
 		return nil, err
 	}
 	if !l.plain { // which has no state to save, and so can be reset on a full disk
@@ -105,7 +105,7 @@ func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 	l.setActive(f)
 	l.gen++
 	l.start, l.highWatermark, l.epochs = to.Offset, to.Offset, slices.Clone(to.Epochs)
-	l.cutEpochs(to.Offset)
+	l.truncateEpochs(to.Offset)
 	l.cleaning.cleaned, l.memory.damages = 0, nil
 	if !l.plain {
 		l.side.snapshots = append(l.side.snapshots, to.Offset)

@@ -182,8 +182,8 @@ func (l *Log) givePrepared(j *job) bool {
 func (l *Log) manifest() *segment.Manifest {
 	m := &segment.Manifest{LogID: l.id, Gen: l.gen, Start: l.start, Cleaned: l.cleaning.cleaned, Label: l.label, Epochs: l.epochs,
 		ScrubbedMillis: l.memory.scrubbedMillis, Damages: l.damagesFound()}
-	if l.cut.recorded && !l.shard.faults.forgetCut.on() {
-		m.State, m.Cut = segment.Cutting, l.cut.offset
+	if l.truncation.recorded && !l.shard.faults.forgetCut.on() {
+		m.State, m.Cut = segment.Cutting, l.truncation.offset
 	}
 	for _, f := range l.segments {
 		if f.renamed {

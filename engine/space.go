@@ -145,7 +145,7 @@ func (l *Log) spaceState() plan.Prepare {
 // prepare starts the job that reserves space, unless it runs or the log is being cut: nothing is appended then, and
 // the cut looks at what is prepared.
 func (l *Log) prepare() {
-	if l.space.preparing || l.cut.active || l.usable() != nil {
+	if l.space.preparing || l.truncation.active || l.usable() != nil {
 		return
 	}
 	l.space.preparing = true

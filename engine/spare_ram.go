@@ -37,15 +37,15 @@ const (
 
 // segmentCopy is a segment's part of the cache.
 type segmentCopy struct {
-	file *readcache.File // nil if nothing has been offered
-	cuts uint64          // of the segment, when file was made
+	file     *readcache.File // nil if nothing has been offered
+	revision uint64          // of the segment, when file was made
 }
 
 // cachedFile returns the cache's file for the present bytes of f. REQUIRES: there is a cache, and f is not gone.
 func (f *segmentFile) cachedFile() *readcache.File {
-	if f.copy.file == nil || f.copy.cuts != f.cuts {
+	if f.copy.file == nil || f.copy.revision != f.revision {
 		f.dropCopy()
-		f.copy = segmentCopy{file: new(readcache.File), cuts: f.cuts}
+		f.copy = segmentCopy{file: new(readcache.File), revision: f.revision}
 	}
 	return f.copy.file
 }
@@ -84,7 +84,7 @@ func (l *Log) memoryStart() int64 {
 		if position == 0 {
 			continue
 		}
-		if cache == nil || f.copy.file == nil || f.copy.cuts != f.cuts {
+		if cache == nil || f.copy.file == nil || f.copy.revision != f.revision {
 			break
 		}
 		cached := cache.Start(f.copy.file, position)

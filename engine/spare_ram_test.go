@@ -393,7 +393,7 @@ func TestTailOffersNothingOfAPoisonedLog(t *testing.T) {
 
 func TestSpareRAMHasOneVersionOfASegment(t *testing.T) {
 	r := newCachedRig(t)
-	r.log.segments[0].cuts++
+	r.log.segments[0].revision++
 	if read := r.check(); int64(read) < r.log.segments[0].Bytes {
 		t.Errorf("only %d bytes of the new version came from the device", read)
 	}

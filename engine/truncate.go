@@ -8,8 +8,8 @@ import (
 	"ringlog/record"
 )
 
-// cutting is a truncation under way.
-type cutting struct {
+// truncation is a truncation under way.
+type truncation struct {
 	active   bool // appends wait
 	recorded bool // manifests say so: everything up to the end was durable when the first did
 	offset   int64
@@ -17,7 +17,7 @@ type cutting struct {
 }
 
 // isBy reports whether j is carrying out the truncation.
-func (c *cutting) isBy(j *job) bool { return c.active && (c.job == j || c.job == nil) }
+func (c *truncation) isBy(j *job) bool { return c.active && (c.job == j || c.job == nil) }
 
 // truncate removes everything at and above offset (rule 7):
 //
@@ -41,9 +41,9 @@ func (l *Log) truncate(j *job, offset int64) error {
 // holdAppends makes appends wait while change moves the log's end to offset. A failure poisons the log.
 // REQUIRES: no other job holds them.
 func (l *Log) holdAppends(j *job, offset int64, change func() error) error {
-	l.cut = cutting{active: true, offset: offset, job: j}
+	l.truncation = truncation{active: true, offset: offset, job: j}
 	err := change()
-	l.cut = cutting{}
+	l.truncation = truncation{}
 	if err != nil {
 		if !isClosed(err) {
 			l.highWatermark = min(l.highWatermark, l.next.offset)
@@ -87,11 +87,11 @@ func (l *Log) fenceBelow(j *job, offset int64) error {
 
 func (l *Log) runTruncate(j *job) error {
 	return l.quiesced(j, func() error {
-		l.cut.recorded = true
+		l.truncation.recorded = true
 		if err := l.writeManifest(j); err != nil {
 			return err
 		}
-		if err := l.cutFiles(j); err != nil {
+		if err := l.truncateFiles(j); err != nil {
 			return err
 		}
 		if l.plain {
@@ -136,11 +136,11 @@ func (l *Log) quiesced(j *job, change func() error) error {
 		return err
 	}
 	l.releaseStored(l.next.offset)
-	l.beforeCut = &durableEnd{l.label, l.gen, l.durable}
+	l.beforeTruncation = &durableEnd{l.label, l.gen, l.durable}
 	if err := change(); err != nil {
 		return err
 	}
-	l.beforeCut = nil
+	l.beforeTruncation = nil
 	l.highWatermark = min(l.highWatermark, l.next.offset)
 	l.step(Event{Kind: EventTruncated})
 	l.publish()
@@ -182,44 +182,44 @@ func (r *recovery) setAside() []*segmentFile {
 	if r.manifest.State != segment.Cutting {
 		return nil
 	}
-	l.cut = cutting{active: true, recorded: true, offset: r.manifest.Cut}
-	kept := l.segmentAt(l.cut.offset) + 1
+	l.truncation = truncation{active: true, recorded: true, offset: r.manifest.Cut}
+	kept := l.segmentAt(l.truncation.offset) + 1
 	later := append([]*segmentFile(nil), l.segments[kept:]...)
 	l.segments = l.segments[:kept:kept]
 	l.active = l.segments[kept-1]
 	return later
 }
 
-// resumeCut finishes the truncation in Log.cut.
-func (r *recovery) resumeCut(j *job) error {
+// resumeTruncation finishes the truncation in Log.truncation.
+func (r *recovery) resumeTruncation(j *job) error {
 	if err := r.clearUnproven(j); err != nil {
 		return err
 	}
 	r.hasCheckpoint = false // of an older generation from now on
-	return r.log.finishCut(j)
+	return r.log.finishTruncation(j)
 }
 
-// finishCut does what a cut that a crash interrupted has left to do.
-func (l *Log) finishCut(j *job) error {
+// finishTruncation does what a cut that a crash interrupted has left to do.
+func (l *Log) finishTruncation(j *job) error {
 	if err := l.metaLock.lock(j); err != nil {
 		return err
 	}
 	defer l.metaLock.unlock(l.shard)
-	err := l.cutFiles(j)
-	l.cut = cutting{}
+	err := l.truncateFiles(j)
+	l.truncation = truncation{}
 	return err
 }
 
-// cutFiles destroys what lies at and above the cut, and makes that the log's
+// truncateFiles destroys what lies at and above the cut, and makes that the log's
 // state. It depends only on the manifest and the files, so it can be done again.
 // REQUIRES: metaLock; the manifest says "cutting"; nothing is in flight.
-func (l *Log) cutFiles(j *job) error {
-	end, err := l.findCut(j)
+func (l *Log) truncateFiles(j *job) error {
+	end, err := l.findTruncationPoint(j)
 	if err != nil {
 		return err
 	}
 	f := end.segment
-	if err := l.cutSideState(j, end); err != nil {
+	if err := l.truncateSideState(j, end); err != nil {
 		return err
 	}
 	f.pins++
@@ -242,21 +242,21 @@ func (l *Log) cutFiles(j *job) error {
 	l.segments = l.segments[:kept:kept]
 	l.active = f
 	f.Sealed, f.limit = false, noLimit
-	f.cuts++
+	f.revision++
 	f.Bytes, f.NextOffset = end.position, end.offset
 	f.MaxTimestamp, f.MaxTimestampOffset = f.index.MaxTimestamp, f.index.MaxTimestampOffset
 	l.dropTail()
 	l.setEnd(end)
 	l.noteStored()
-	l.cutEpochs(end.offset)
+	l.truncateEpochs(end.offset)
 	l.start = min(l.start, end.offset) // the batch that holds both went as a whole
 	l.forgetRememberedFrom(end.offset)
 	l.keepDamages()
 	l.cleaning.cleaned = min(l.cleaning.cleaned, end.offset)
 	l.gen++
-	l.cut.recorded = false
+	l.truncation.recorded = false
 	if err := l.writeManifest(j); err != nil {
-		l.cut.recorded = true
+		l.truncation.recorded = true
 		return err
 	}
 	for _, f := range gone {
@@ -286,11 +286,11 @@ func (l *Log) dropTail() {
 // opening says whether the log is still being recovered.
 func (l *Log) opening() bool { return l.shard.opening[l.id] }
 
-// findCut returns the place of the first batch that ends at or above the cut, and gives
+// findTruncationPoint returns the place of the first batch that ends at or above the cut, and gives
 // that segment an index that ends there.
-func (l *Log) findCut(j *job) (mark, error) {
-	f := l.segments[l.segmentAt(l.cut.offset)]
-	x, _, err := l.runBelow(j, f, l.cut.offset)
+func (l *Log) findTruncationPoint(j *job) (mark, error) {
+	f := l.segments[l.segmentAt(l.truncation.offset)]
+	x, _, err := l.runBelow(j, f, l.truncation.offset)
 	l.shard.indexes.forget(f)
 	if err != nil {
 		return mark{}, err
@@ -357,8 +357,8 @@ func (l *Log) fencedTo(f *segmentFile, offset int64) (to mark, ok bool) {
 	return mark{}, false
 }
 
-// cutSideState removes the side files that tell of what is cut.
-func (l *Log) cutSideState(j *job, end mark) error {
+// truncateSideState removes the side files that tell of what is cut.
+func (l *Log) truncateSideState(j *job, end mark) error {
 	for i := l.segmentAt(end.segment.BaseOffset); i < len(l.segments); i++ {
 		if err := l.removeIndexFiles(j, l.segments[i]); err != nil {
 			return err

@@ -30,27 +30,29 @@ var checkRead = func(*job, disk.File) {}
 
 // view is the state of a log, and optionally of one of its segments, at one moment.
 type view struct {
-	log  *Log
-	gen  uint64
-	file *segmentFile // nil for the log alone
-	cuts uint64
+	log      *Log
+	gen      uint64
+	file     *segmentFile // nil for the log alone
+	revision uint64
 }
 
 // view returns a view that only a change of the whole log overtakes.
 func (l *Log) view() view { return view{log: l, gen: l.gen} }
 
 // viewOf returns a view that a change of f overtakes too.
-func (l *Log) viewOf(f *segmentFile) view { return view{log: l, gen: l.gen, file: f, cuts: f.cuts} }
+func (l *Log) viewOf(f *segmentFile) view {
+	return view{log: l, gen: l.gen, file: f, revision: f.revision}
+}
 
 // overtaken reports whether the log or the segment has changed since v was taken, or may be changing now.
 // REQUIRES: the log is on the caller's shard.
 func (v view) overtaken() bool {
-	return v.log.closed != nil || v.log.cut.active || v.changed()
+	return v.log.closed != nil || v.log.truncation.active || v.changed()
 }
 
 // changed is overtaken for the job that holds the log's appends, which must not count its own hold.
 func (v view) changed() bool {
-	return v.gen != v.log.gen || v.file != nil && (v.file.gone || v.file.cuts != v.cuts)
+	return v.gen != v.log.gen || v.file != nil && (v.file.gone || v.file.revision != v.revision)
 }
 
 // jobView is a view that a job is within.
@@ -93,7 +95,7 @@ func (j *job) leaveView() {
 func (j *job) overtaken() error {
 	for i := range j.views {
 		v := &j.views[i]
-		if v.stale || !v.log.cut.isBy(j) && v.overtaken() {
+		if v.stale || !v.log.truncation.isBy(j) && v.overtaken() {
 			v.stale = true
 			return errOvertaken
 		}
@@ -105,7 +107,7 @@ func (j *job) overtaken() error {
 // REQUIRES: j is counted in l.jobs, and is within no view.
 func (l *Log) retry(j *job, work func() error) error {
 	for {
-		if err := l.awaitCut(j); err != nil {
+		if err := l.awaitTruncation(j); err != nil {
 			return err
 		}
 		if err := j.within(l.view(), work); !errors.Is(err, errOvertaken) {
@@ -114,9 +116,9 @@ func (l *Log) retry(j *job, work func() error) error {
 	}
 }
 
-// awaitCut waits until no job holds the log's appends. It fails if the log is closed by then.
-func (l *Log) awaitCut(j *job) error {
-	if err := j.until(func() bool { return !l.cut.active }); err != nil {
+// awaitTruncation waits until no job holds the log's appends. It fails if the log is closed by then.
+func (l *Log) awaitTruncation(j *job) error {
+	if err := j.until(func() bool { return !l.truncation.active }); err != nil {
 		return err
 	}
 	return l.closed

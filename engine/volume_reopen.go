@@ -25,8 +25,8 @@ func (v *volume) noteEnds(logs []*Log) {
 	}
 	for _, l := range logs {
 		end := durableEnd{l.label, l.gen, l.durable}
-		if l.beforeCut != nil {
-			end = *l.beforeCut
+		if l.beforeTruncation != nil {
+			end = *l.beforeTruncation
 		}
 		if (end.offset > 0 || end.gen > 0) && l.fence == nil && len(l.engine.mover.undecided(l.id)) == 0 {
 			v.ends.Store(l.id, end)
