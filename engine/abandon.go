@@ -9,7 +9,7 @@ import (
 // Abandon closes a log that recovery found incomplete, and leaves its files as they are. It is then one of Unknown.
 func (e *Engine) Abandon(ctx context.Context, id LogID) error {
 	return e.onLog(ctx, id, func(j *job, l *Log) error {
-		if l.fence == nil {
+		if l.quarantine == nil {
 			return fmt.Errorf("engine: %s is complete and cannot be abandoned", l.label)
 		}
 		s := l.shard

@@ -72,8 +72,8 @@ func (b *burst) misses(after *crash.Disk) string {
 	next.on(after)
 	next.start()
 	defer next.step.Abandon()
-	for n, fenced := range next.openAll() {
-		if fenced {
+	for n, quarantined := range next.openAll() {
+		if quarantined {
 			return fmt.Sprintf("log %d is fenced: %v", n, next.logs[n].failed)
 		}
 		answered := 0
@@ -127,8 +127,8 @@ func TestMergeThatDropsASegmentKeepsTheEpochs(t *testing.T) {
 			}
 		}
 	})
-	if fenced := b.openAll(); fenced[0] || fenced[1] {
-		t.Fatalf("fenced: %v", fenced)
+	if quarantined := b.openAll(); quarantined[0] || quarantined[1] {
+		t.Fatalf("fenced: %v", quarantined)
 	}
 	if log = b.logs[1]; len(log.segments) != 1 || fmt.Sprint(log.epochs) != epochs {
 		t.Errorf("%d segments, epochs %v, and they were %s", len(log.segments), log.epochs, epochs)

@@ -39,12 +39,12 @@ func (r *rig) rollUnsealed(d *crash.Disk, before []record.Batch, size int) (all 
 // segments behind that one. A batch there that has changed costs itself, and none of those.
 func TestDamageAtTheEndOfACompleteSegmentCostsNoMoreThanItself(t *testing.T) {
 	for i, way := range []struct {
-		name    string
-		journal int64
-		before  int // so many small batches go by the journal first
-		size    int
-		pass    time.Duration
-		fenced  int64
+		name        string
+		journal     int64
+		before      int // so many small batches go by the journal first
+		size        int
+		pass        time.Duration
+		quarantined int64
 	}{
 		{"without a journal", 0, 0, 1000, 0, 1},
 		{"without a journal, below a checkpoint", 0, 0, 1000, 6 * time.Second, 1},
@@ -90,7 +90,7 @@ func TestDamageAtTheEndOfACompleteSegmentCostsNoMoreThanItself(t *testing.T) {
 					if got, want := r.log.Frontiers().Next, all[len(all)-1].LastOffset()+1; got != want {
 						t.Fatalf("life %d: the log ends at %d, want %d", life, got, want)
 					}
-					if way.fenced == 0 {
+					if way.quarantined == 0 {
 						r.expect(all, r.readAll(0))
 					} else {
 						r.expect(all[:bad], r.readTo(0, all[bad].BaseOffset()))
@@ -99,8 +99,8 @@ func TestDamageAtTheEndOfACompleteSegmentCostsNoMoreThanItself(t *testing.T) {
 						}
 						r.expect(all[bad+1:], r.readAll(all[bad+1].BaseOffset()))
 					}
-					if m := r.step.Metrics(); m.DamagedRanges != way.fenced {
-						t.Fatalf("life %d: %d ranges are fenced, want %d", life, m.DamagedRanges, way.fenced)
+					if m := r.step.Metrics(); m.DamagedRanges != way.quarantined {
+						t.Fatalf("life %d: %d ranges are fenced, want %d", life, m.DamagedRanges, way.quarantined)
 					}
 					all = append(all, r.fill(3, way.size)...)
 					d = d.Kill(1)

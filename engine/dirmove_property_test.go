@@ -432,8 +432,8 @@ func (w *switchWorld) judge(err error) {
 	if errors.Is(err, ErrUnknownLog) || errors.Is(err, ErrDuplicateLog) || errors.Is(err, ErrDiskOutdated) {
 		w.Errorf("nothing was lost or restored, but: %v", err)
 	}
-	if l, open := w.step.Log(w.id); open && (l.next.offset < w.end || l.fence != nil) {
-		w.Errorf("the log ends at %d, and %d was acknowledged; fence: %v", l.next.offset, w.end, l.fence)
+	if l, open := w.step.Log(w.id); open && (l.next.offset < w.end || l.quarantine != nil) {
+		w.Errorf("the log ends at %d, and %d was acknowledged; fence: %v", l.next.offset, w.end, l.quarantine)
 	}
 }
 

@@ -114,7 +114,7 @@ func (s *shard) settleLeftovers(l *Log) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	kept := q.unresolved[l.id]
-	if l.fence != nil || slices.ContainsFunc(kept, func(x leftover) bool { return !x.beside }) {
+	if l.quarantine != nil || slices.ContainsFunc(kept, func(x leftover) bool { return !x.beside }) {
 		return nil
 	}
 	for _, x := range kept {

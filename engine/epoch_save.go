@@ -60,7 +60,7 @@ func (l *Log) lastEpochIsDurable() bool { return l.epochAt(l.durable) == l.lastE
 // epoch now, which the next recovery would take for corruption.
 func (r *recovery) forgetLostEpochs(j *job) error {
 	l := r.log
-	if l.fence != nil || !slices.ContainsFunc(l.side.epochsSaved, func(e segment.Epoch) bool { return e.Start >= l.next.offset }) {
+	if l.quarantine != nil || !slices.ContainsFunc(l.side.epochsSaved, func(e segment.Epoch) bool { return e.Start >= l.next.offset }) {
 		return nil
 	}
 	return r.replaceManifest(j)

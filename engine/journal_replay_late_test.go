@@ -54,8 +54,8 @@ func TestLogThatAStartCannotReadIsOfflineAlone(t *testing.T) {
 			b.submit(100)
 			b.settle()
 			b.kill(nil)
-			if fenced := b.openAll(); slices.Contains(fenced, true) {
-				t.Fatalf("fenced: %v", fenced)
+			if quarantined := b.openAll(); slices.Contains(quarantined, true) {
+				t.Fatalf("fenced: %v", quarantined)
 			}
 			for n := range b.logs {
 				b.has(n, len(b.sent[n]))
@@ -87,8 +87,8 @@ func TestUnprovenLogStaysSo(t *testing.T) {
 		}
 	})
 	for life := range 3 {
-		if fenced := b.openAll(); fenced[0] || !fenced[1] || fenced[2] {
-			t.Fatalf("fenced in life %d: %v", life, fenced)
+		if quarantined := b.openAll(); quarantined[0] || !quarantined[1] || quarantined[2] {
+			t.Fatalf("fenced in life %d: %v", life, quarantined)
 		}
 		if !strings.Contains(b.logs[1].failed.Error(), "journal") {
 			t.Errorf("it says %v", b.logs[1].failed)

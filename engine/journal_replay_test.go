@@ -89,7 +89,7 @@ func (f *found) dataOf(t testing.TB, id LogID) int64 {
 }
 
 // openAll opens the logs again; those that are fenced come back as true.
-func (b *burst) openAll() (fenced []bool) {
+func (b *burst) openAll() (quarantined []bool) {
 	b.Helper()
 	for n := range b.logs {
 		l, err := b.step.Open(context.Background(), LogSpec{ID: numbered(n), Label: "log", Config: b.config, Replica: new(aloneReplica)})
@@ -97,9 +97,9 @@ func (b *burst) openAll() (fenced []bool) {
 			b.Fatal(err)
 		}
 		b.logs[n] = l
-		fenced = append(fenced, l.failed != nil)
+		quarantined = append(quarantined, l.failed != nil)
 	}
-	return fenced
+	return quarantined
 }
 
 func (b *burst) lead() {
@@ -126,8 +126,8 @@ func TestTornLastFrameIsDropped(t *testing.T) {
 		all := frames(t, d)
 		spoil(t, d, all[len(all)-1].dataOf(t, numbered(0)))
 	})
-	if fenced := b.openAll(); fenced[0] || fenced[1] || fenced[2] {
-		t.Fatalf("fenced: %v", fenced)
+	if quarantined := b.openAll(); quarantined[0] || quarantined[1] || quarantined[2] {
+		t.Fatalf("fenced: %v", quarantined)
 	}
 	b.lead()
 	for n := range b.logs {
@@ -153,8 +153,8 @@ func TestDamagedFrameFencesWhoCannotBeProven(t *testing.T) {
 			f := all[len(all)-3]
 			spoil(t, d, f.dataOf(t, numbered(1)))
 		})
-		if fenced := b.openAll(); fenced[0] || !fenced[1] || fenced[2] {
-			t.Fatalf("fenced: %v", fenced)
+		if quarantined := b.openAll(); quarantined[0] || !quarantined[1] || quarantined[2] {
+			t.Fatalf("fenced: %v", quarantined)
 		}
 		b.has(0, len(b.sent[0]))
 		b.has(2, len(b.sent[2]))
@@ -175,8 +175,8 @@ func TestDamagedFrameFencesWhoCannotBeProven(t *testing.T) {
 		})
 		// Log 0 goes on behind the damage, with a gap: its entries say how much was
 		// durable. The others may have had their last batches there.
-		if fenced := b.openAll(); !fenced[0] || !fenced[1] || !fenced[2] {
-			t.Fatalf("fenced: %v", fenced)
+		if quarantined := b.openAll(); !quarantined[0] || !quarantined[1] || !quarantined[2] {
+			t.Fatalf("fenced: %v", quarantined)
 		}
 	})
 }
@@ -207,8 +207,8 @@ func TestDamagedFrameFencesANewLog(t *testing.T) {
 			}
 		}
 	})
-	if fenced := b.openAll(); fenced[0] || fenced[1] || !fenced[2] {
-		t.Fatalf("fenced: %v", fenced)
+	if quarantined := b.openAll(); quarantined[0] || quarantined[1] || !quarantined[2] {
+		t.Fatalf("fenced: %v", quarantined)
 	}
 }
 
@@ -248,8 +248,8 @@ func TestEntriesOfAnOlderGenerationAreIgnored(t *testing.T) {
 	b.submit(300)
 	b.settle()
 	b.kill(nil)
-	if fenced := b.openAll(); fenced[0] || fenced[1] {
-		t.Fatalf("fenced: %v", fenced)
+	if quarantined := b.openAll(); quarantined[0] || quarantined[1] {
+		t.Fatalf("fenced: %v", quarantined)
 	}
 	b.has(0, 4)
 	b.has(1, len(b.sent[1]))
@@ -354,8 +354,8 @@ func TestRingOfAnotherDirectory(t *testing.T) {
 	}
 	b.on(b.disk)
 	b.start()
-	if fenced := b.openAll(); fenced[0] || fenced[1] {
-		t.Fatalf("fenced: %v", fenced)
+	if quarantined := b.openAll(); quarantined[0] || quarantined[1] {
+		t.Fatalf("fenced: %v", quarantined)
 	}
 	b.has(0, 2)
 	b.has(1, 2)
@@ -402,8 +402,8 @@ func TestDamagedHeadOfARingIsMended(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if fenced := b.openAll(); fenced[0] || fenced[1] || fenced[2] {
-		t.Fatalf("fenced: %v", fenced)
+	if quarantined := b.openAll(); quarantined[0] || quarantined[1] || quarantined[2] {
+		t.Fatalf("fenced: %v", quarantined)
 	}
 	for n := range b.logs {
 		b.has(n, len(b.sent[n]))
@@ -424,9 +424,9 @@ func TestHeadAndCheckpointAreDamagedTogether(t *testing.T) {
 				spoil(t, d, segment.RingHeadBytes+1)
 			}
 		})
-		for n, fenced := range b.openAll() {
-			if fenced != all {
-				t.Errorf("first frame damaged: %v, log %d is fenced: %v", all, n, fenced)
+		for n, quarantined := range b.openAll() {
+			if quarantined != all {
+				t.Errorf("first frame damaged: %v, log %d is fenced: %v", all, n, quarantined)
 			} else if !all {
 				b.has(n, len(b.sent[n]))
 			}
@@ -456,8 +456,8 @@ func TestDamagedFrameSparesNewLogsOfOtherShards(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if fenced := l.fence != nil; fenced && home[n] == 1 {
-			t.Errorf("log %d of shard %d is fenced: %v", n, home[n], l.fence)
+		if quarantined := l.quarantine != nil; quarantined && home[n] == 1 {
+			t.Errorf("log %d of shard %d is fenced: %v", n, home[n], l.quarantine)
 		}
 	}
 	r.step.Abandon()

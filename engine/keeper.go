@@ -245,7 +245,7 @@ func (k *keeper) replace(j *job) error {
 	}
 	var limits []raised
 	for _, l := range s.logs {
-		if l.fence != nil {
+		if l.quarantine != nil {
 			continue // its entry of the last run is the evidence: kept below
 		}
 		entry, f := l.checkpointEntry()
@@ -264,7 +264,7 @@ func (k *keeper) replace(j *job) error {
 	}
 	for i := range k.loaded {
 		l, open := s.names[k.loaded[i].LogID]
-		if !open || l.fence != nil {
+		if !open || l.quarantine != nil {
 			p.Logs = append(p.Logs, k.loaded[i])
 		}
 	}

@@ -57,7 +57,7 @@ type Log struct {
 	cleaning         logCleaning
 	timed            timedAppends
 	lacks            stages.Cause // why the last append that had to wait found no room
-	fence            error        // why recovery fenced the log, or nil
+	quarantine       error        // why recovery quarantined the log, or nil
 	damages          []damage     // ranges that were found corrupt; readers of others go on
 	damagesCounted   int64        // of them in counters.damages
 	damageLock       jobLock      // held by the job that looks for them

@@ -113,8 +113,8 @@ func (l *Log) opened(replicated bool) {
 	}
 	l.step(opened)
 	l.step(Event{Kind: EventConfigured, Relaxed: l.config.relaxed()})
-	if fence := l.fence; fence != nil {
-		l.fail(fence)
+	if quarantine := l.quarantine; quarantine != nil {
+		l.fail(quarantine)
 	}
 	l.noteStored()
 	l.publish()

@@ -64,7 +64,7 @@ func (r *recovery) replay(j *job) error {
 		offset := r.snapshots[i]
 		if offset > end {
 			// It tells of batches that are gone; others will get their offsets.
-			if l.fence == nil && !l.shard.faults.trustIndex.on() {
+			if l.quarantine == nil && !l.shard.faults.trustIndex.on() {
 				if err := l.removeSnapshot(j, offset); err != nil {
 					return err
 				}
@@ -199,14 +199,14 @@ func (r *recovery) replaySegment(j *job, f *segmentFile, from, limit int64, repl
 		if end >= limit {
 			break
 		}
-		to, known := l.fencedTo(f, next)
+		to, known := l.quarantinedTo(f, next)
 		if !known && doubts < doubtsMax {
 			// The scan does not read what is sealed, and notes no damage of records that are deleted.
 			doubts++
 			if err := l.findDamage(j, f, next); err != nil && !errors.Is(err, ErrCorrupt) {
 				return err
 			}
-			if to, known = l.fencedTo(f, next); !known {
+			if to, known = l.quarantinedTo(f, next); !known {
 				position = end
 				continue
 			}

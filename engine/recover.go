@@ -52,21 +52,21 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 			return err
 		}
 	}
-	if l.acceptsEnd && r.missing == nil && r.judge() == plan.Fence {
+	if l.acceptsEnd && r.missing == nil && r.judge() == plan.Quarantine {
 		if err := r.acceptEnd(j); err != nil {
 			return err
 		}
 	}
 	verdict := r.judge()
-	if verdict == plan.Fence && l.shard.faults.trustCheckpointEnd.on() && r.missing == nil {
+	if verdict == plan.Quarantine && l.shard.faults.trustCheckpointEnd.on() && r.missing == nil {
 		verdict = plan.Accept
 	}
 	if verdict == plan.AcceptClean && r.begun() {
 		verdict = plan.Accept
 	}
 	switch verdict {
-	case plan.Fence:
-		l.fence = r.fenced()
+	case plan.Quarantine:
+		l.quarantine = r.quarantineReason()
 	case plan.Accept:
 		if err := r.settle(j); err != nil {
 			return err
@@ -460,8 +460,8 @@ func forbidsWrites(c *segment.CheckpointLog) bool {
 	return c.Offset == c.Durable && c.Limit <= roundUp(c.Position)
 }
 
-// fenced says what a fenced log is poisoned by.
-func (r *recovery) fenced() error {
+// quarantineReason says what a quarantined log is poisoned by.
+func (r *recovery) quarantineReason() error {
 	if r.missing != nil {
 		return r.missing
 	}

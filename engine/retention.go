@@ -408,7 +408,7 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 	// Until its name is gone, durably, a crash brings it back: with all that it had.
 	s.leaving = append(s.leaving, l)
 	defer func() { s.leaving = without(s.leaving, l) }()
-	if l.fence == nil {
+	if l.quarantine == nil {
 		entry, _ := l.checkpointEntry()
 		s.keeper.put(entry)
 	}

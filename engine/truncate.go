@@ -26,7 +26,7 @@ func (c *truncation) isBy(j *job) bool { return c.active && (c.job == j || c.job
 // A restart in between finds "cutting" and goes on from there. A batch that
 // holds offset goes as a whole. It waits for an earlier truncation, reset or replay after a repair.
 func (l *Log) truncate(j *job, offset int64) error {
-	if err := l.retry(j, func() error { return l.fenceBelow(j, offset) }); err != nil {
+	if err := l.retry(j, func() error { return l.quarantineBelow(j, offset) }); err != nil {
 		return err
 	}
 	if offset < l.start || offset < l.segments[0].BaseOffset {
@@ -58,9 +58,9 @@ func (l *Log) holdAppends(j *job, offset int64, change func() error) error {
 	return nil
 }
 
-// fenceBelow looks for damage in the segment of a cut, below it, while the log goes on. The cut is where an unbroken run of batches ends, so what
+// quarantineBelow looks for damage in the segment of a cut, below it, while the log goes on. The cut is where an unbroken run of batches ends, so what
 // is not known to be damaged would take all behind it along.
-func (l *Log) fenceBelow(j *job, offset int64) error {
+func (l *Log) quarantineBelow(j *job, offset int64) error {
 	if offset < l.start || offset >= l.next.offset {
 		return nil
 	}
@@ -336,7 +336,7 @@ func (l *Log) runBelow(j *job, f *segmentFile, cut int64) (x *segment.Index, rea
 		if reason == nil {
 			reason = errMisplaced
 		}
-		to, ok := l.fencedTo(f, x.NextOffset)
+		to, ok := l.quarantinedTo(f, x.NextOffset)
 		if !ok || to.offset > cut {
 			return x, reason, nil
 		}
@@ -344,8 +344,8 @@ func (l *Log) runBelow(j *job, f *segmentFile, cut int64) (x *segment.Index, rea
 	}
 }
 
-// fencedTo returns the end of the fenced range of f that begins at offset, also of one that only the manifest knows yet.
-func (l *Log) fencedTo(f *segmentFile, offset int64) (to mark, ok bool) {
+// quarantinedTo returns the end of the quarantined range of f that begins at offset, also of one that only the manifest knows yet.
+func (l *Log) quarantinedTo(f *segmentFile, offset int64) (to mark, ok bool) {
 	if d := l.damageAt(offset); d != nil {
 		return d.to, true
 	}

@@ -28,7 +28,7 @@ func (v *volume) noteEnds(logs []*Log) {
 		if l.beforeTruncation != nil {
 			end = *l.beforeTruncation
 		}
-		if (end.offset > 0 || end.gen > 0) && l.fence == nil && len(l.engine.mover.undecided(l.id)) == 0 {
+		if (end.offset > 0 || end.gen > 0) && l.quarantine == nil && len(l.engine.mover.undecided(l.id)) == 0 {
 			v.ends.Store(l.id, end)
 		}
 	}
@@ -38,7 +38,7 @@ func (v *volume) noteEnds(logs []*Log) {
 func (v *volume) checkEnd(l *Log) error {
 	stored, _ := v.ends.Load(l.id)
 	switch end, ok := stored.(durableEnd); {
-	case !ok || l.fence != nil:
+	case !ok || l.quarantine != nil:
 	case l.gen < end.gen:
 		return fmt.Errorf("%w: %s is from before its last truncation", ErrDiskOutdated, l.label)
 	case l.gen == end.gen && l.next.offset < end.offset:

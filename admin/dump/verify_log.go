@@ -362,10 +362,10 @@ func (c *logCheck) conclude() {
 	verdict := plan.Recovery{Checkpoint: true, Durable: durable, End: c.next, Unproven: c.hasCheck && c.checkpoint.Unproven}.Judge()
 	switch {
 	case c.missing: // it has been said, and what lies behind is not the end
-	case verdict == plan.Fence && c.next >= durable:
+	case verdict == plan.Quarantine && c.next >= durable:
 		c.report.damage(Damage{Severity: Lost, File: c.file, Position: c.position, Log: c.label, FromOffset: c.next,
 			What: "a damaged frame of the commit journal may have held more records", Do: doJournal})
-	case verdict == plan.Fence:
+	case verdict == plan.Quarantine:
 		d := Damage{Severity: Lost, File: c.file, Position: c.position, Log: c.label, FromOffset: c.next, ToOffset: durable,
 			What: fmt.Sprintf("segments and journal end at offset %d, and everything below %d was durable", c.next, durable), Do: doRestore}
 		if c.untold.found && c.untold.at > c.position {

@@ -237,9 +237,9 @@ func TestRecoveryTable(t *testing.T) {
 		verdict                         Verdict
 	}
 	for _, row := range []row{
-		{"yes", "any", "any", "any", Fence},
+		{"yes", "any", "any", "any", Quarantine},
 		{"no", "no", "any", "any", Accept},
-		{"no", "yes", "below", "any", Fence},
+		{"no", "yes", "below", "any", Quarantine},
 		{"no", "yes", "at", "yes", AcceptClean},
 		{"no", "yes", "at", "no", Accept},
 		{"no", "yes", "above", "any", Accept},

@@ -26,9 +26,9 @@ const (
 	Accept Verdict = iota
 	// AcceptClean: take it; nothing lies behind its last block and all of it is flushed.
 	AcceptClean
-	// Fence: bytes that were durable are gone. Change nothing, serve what is
+	// Quarantine: bytes that were durable are gone. Change nothing, serve what is
 	// intact, take no appends, say so loudly.
-	Fence
+	Quarantine
 )
 
 // String names the verdict.
@@ -38,7 +38,7 @@ func (v Verdict) String() string {
 		return "accept"
 	case AcceptClean:
 		return "accept clean"
-	case Fence:
+	case Quarantine:
 		return "fence"
 	}
 	return "unknown"
@@ -63,11 +63,11 @@ func (v Verdict) String() string {
 func (r Recovery) Judge() Verdict {
 	switch {
 	case r.Missing, r.Unproven:
-		return Fence
+		return Quarantine
 	case !r.Checkpoint:
 		return Accept
 	case r.End < r.Durable:
-		return Fence
+		return Quarantine
 	case r.End == r.Durable && r.Clean:
 		return AcceptClean
 	}
