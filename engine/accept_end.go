@@ -78,7 +78,7 @@ func (l *Log) extendUnsealed(j *job) error {
 // checkLastBatch quarantines the last batch if it is corrupt. Recovery does not read one that is in a sealed segment.
 func (l *Log) checkLastBatch(j *job) error {
 	end := l.next.offset
-	if l.usable() != nil || end <= l.start || l.flushed.offset < end || l.damageAt(end-1) != nil {
+	if l.usable() != nil || end <= l.start || l.flushed.offset < end || l.corruptRangeAt(end-1) != nil {
 		return l.usable()
 	}
 	f := l.segments[l.segmentAt(end-1)]
@@ -86,7 +86,7 @@ func (l *Log) checkLastBatch(j *job) error {
 	if err != nil || reason == nil {
 		return err
 	}
-	if err := l.findDamage(j, f, end-1); !errors.Is(err, ErrCorrupt) {
+	if err := l.findCorruption(j, f, end-1); !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	return nil
@@ -224,7 +224,7 @@ func (l *Log) dropCorruptEnd(j *job, start int64) error {
 		return err
 	}
 	end := l.next
-	for d := l.damageAt(end.offset - 1); d != nil; d = l.damageAt(end.offset - 1) {
+	for d := l.corruptRangeAt(end.offset - 1); d != nil; d = l.corruptRangeAt(end.offset - 1) {
 		end = mark{segment: d.file, position: d.from.position, offset: d.from.offset}
 	}
 	if end.offset < l.next.offset {

@@ -24,8 +24,8 @@ func (p *ReadPart) end() int64 {
 	case BoundNext:
 		end = p.Log.next.offset
 	}
-	for i := range p.Log.damages {
-		if from := p.Log.damages[i].from.offset; from > p.Offset {
+	for i := range p.Log.corruptRanges {
+		if from := p.Log.corruptRanges[i].from.offset; from > p.Offset {
 			end = min(end, from)
 		}
 	}

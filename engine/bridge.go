@@ -58,7 +58,7 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 	}
 	to := mark{position: place.Position, offset: place.Offset}
 	if to.offset > l.start && r.logReplay == nil { // else its records are deleted already
-		_ = l.noteDamage(f, from, to, reason)
+		_ = l.noteCorruptRange(f, from, to, reason)
 	}
 	if r.logReplay == nil {
 		if err := r.noteSkippedEpochs(j, f, from, to); err != nil {

@@ -106,7 +106,7 @@ func (f *segmentFile) excessBytes(b plan.Budget) int64 {
 	if f.Sealed && r.Bytes > plan.ReservedMin && l.endsEarly(f.Bytes) { // a full one keeps its size, to be recycled
 		excess = r.Bytes
 	}
-	if excess == 0 || l.shard.now < f.linkedUntil || len(l.damagesOf(f)) > 0 {
+	if excess == 0 || l.shard.now < f.linkedUntil || len(l.corruptRangesOf(f)) > 0 {
 		return 0
 	}
 	return excess

@@ -185,11 +185,11 @@ func TestRecycledSegmentGivesBackSpaceAndGrowsAgain(t *testing.T) {
 func TestDamagedSegmentKeepsItsSize(t *testing.T) {
 	r, _ := crashRig(t, LogConfig{}, nil)
 	r.reserveTo(r.log, 2<<20)
-	r.log.damages = []damage{{file: r.log.active}}
+	r.log.corruptRanges = []corruptRange{{file: r.log.active}}
 	if files := r.log.shard.excessFiles(plan.Budget{Short: true}); len(files) > 0 {
 		t.Error("it would be truncated")
 	}
-	r.log.damages = nil
+	r.log.corruptRanges = nil
 	r.close()
 }
 

@@ -19,11 +19,11 @@ type cleanReader struct {
 	begun    []byte // the start of that batch, if earlier chunks had it
 }
 
-// cleanDamage says why the bytes at a place are not the batch that should be there.
-type cleanDamage struct{ reason error }
+// cleanCorruption says why the bytes at a place are not the batch that should be there.
+type cleanCorruption struct{ reason error }
 
 // Error says it.
-func (d *cleanDamage) Error() string { return d.reason.Error() }
+func (d *cleanCorruption) Error() string { return d.reason.Error() }
 
 // run goes through the next chunk of the segment.
 func (r *cleanReader) run(chunk []byte) error {
@@ -45,7 +45,7 @@ func (r *cleanReader) run(chunk []byte) error {
 			err = r.check(batch)
 		}
 		if err != nil {
-			return &cleanDamage{err}
+			return &cleanCorruption{err}
 		}
 		if err := r.add(batch); err != nil {
 			return err
@@ -92,12 +92,12 @@ func (p *cleanPass) read(f *segmentFile, r *cleanReader, after func() error) err
 func (p *cleanPass) readInView(f *segmentFile, r *cleanReader, after func() error) error {
 	r.epochs, r.next, r.end = p.epochs, f.BaseOffset, f.Bytes
 	err := p.readChunks(f, r, after)
-	var bad *cleanDamage
+	var bad *cleanCorruption
 	if !errors.As(err, &bad) {
 		return err
 	}
 	f.dropCopy()
-	if err := p.log.findDamage(p.job, f, r.next); err != nil {
+	if err := p.log.findCorruption(p.job, f, r.next); err != nil {
 		return err
 	}
 	return &segment.CorruptError{File: f.path(), Offset: r.position, Reason: bad.reason.Error()} // it reads well now: next time

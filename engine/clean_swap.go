@@ -100,8 +100,8 @@ func (l *Log) leaveBehind(gone []*segmentFile) {
 // healed forgets what was damaged, after the pass had read it, in the files that f replaces: all that f holds
 // was checked.
 func (l *Log) healed(f *segmentFile) {
-	l.damages = slices.DeleteFunc(l.damages, func(d damage) bool { return d.from.offset >= f.BaseOffset && d.from.offset < f.NextOffset })
-	l.noteDamages()
+	l.corruptRanges = slices.DeleteFunc(l.corruptRanges, func(d corruptRange) bool { return d.from.offset >= f.BaseOffset && d.from.offset < f.NextOffset })
+	l.noteCorruptRanges()
 }
 
 // settleDoubt removes files that the manifest names no more, or never did, once it says so.

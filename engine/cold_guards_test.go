@@ -59,7 +59,7 @@ func TestReadThatSpansAPatchServesNoDiscardedBatch(t *testing.T) {
 	r.expect(all[4:8], r.readAcross(8, func(resume func()) {
 		d.AddFault(crash.Fault{Kind: disk.Unlink, Effect: crash.Delay, Completions: 5}) // the read ends before the patch's replay
 		r.log.shard.start("resume after the swap", func(j *job) {
-			_ = j.until(func() bool { return len(r.log.damages) == 0 })
+			_ = j.until(func() bool { return len(r.log.corruptRanges) == 0 })
 			resume()
 		})
 		if _, err := r.step.Patch(t.Context(), r.id, copyOf(all, 0)); err != nil {

@@ -146,7 +146,7 @@ func (w *coldWorker) readSegment(p *ReadPart, c *coldRead, s *stream, f *segment
 		if err != nil {
 			return 0, err
 		}
-		if err := l.damagedAt(p.Offset); err != nil {
+		if err := l.corruptionAt(p.Offset); err != nil {
 			return 0, err // building the index has met it
 		}
 		from.position, from.offset = x.Find(p.Offset)
@@ -231,7 +231,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 		if s != nil && !s.dropped {
 			w.readers.cold.streams.drop(s) // its place may be what is wrong
 		}
-		if err := l.findDamage(w.job, f, p.Offset); err != nil {
+		if err := l.findCorruption(w.job, f, p.Offset); err != nil {
 			return 0, err
 		}
 		return 0, l.doubted(f, start+at, bad)

@@ -315,12 +315,12 @@ func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 	v := l.viewOf(f)
 	j.shard.start("check "+l.label, func(j *job) {
 		_ = j.within(v, func() error { // it logs and counts what it finds
-			_ = l.findDamage(j, f, offset)
-			if err := l.damageLock.lock(j); err != nil {
+			_ = l.findCorruption(j, f, offset)
+			if err := l.corruptionLock.lock(j); err != nil {
 				return err
 			}
-			defer l.damageLock.unlock(j.shard)
-			l.findFurtherDamage(j, f, offset, math.MaxInt64)
+			defer l.corruptionLock.unlock(j.shard)
+			l.findFurtherCorruption(j, f, offset, math.MaxInt64)
 			return nil
 		})
 		l.jobs--

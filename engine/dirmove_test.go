@@ -303,7 +303,7 @@ func TestDiskMoveChecksWhatItReads(t *testing.T) {
 			if size := r.log.segments[0].Bytes; r.log.Disk() != c.disk || !slices.Equal(got[:size], want[:size]) {
 				t.Fatalf("the log is on disk %d, and its first segment is the same: %t", r.log.Disk(), slices.Equal(got[:size], want[:size]))
 			}
-			if quarantined := len(r.log.damages) > 0; quarantined != c.rot {
+			if quarantined := len(r.log.corruptRanges) > 0; quarantined != c.rot {
 				t.Fatalf("quarantined is %t", quarantined)
 			}
 			r.stop()

@@ -104,8 +104,8 @@ func (l *Log) status() LogStatus {
 		ID: l.id, Label: l.label, Frontiers: l.frontiers(), Epoch: l.lastEpoch(), Err: l.failed,
 		Cleaned: l.cleaning.cleaned, Uncleanable: l.cleaning.failed, MemoryStart: l.memoryStart(),
 	}
-	if status.Err == nil && len(l.damages) > 0 {
-		status.Err = l.damages[0].err
+	if status.Err == nil && len(l.corruptRanges) > 0 {
+		status.Err = l.corruptRanges[0].err
 	}
 	for _, f := range l.segments {
 		summary := SegmentStatus{BaseOffset: f.BaseOffset, NextOffset: f.NextOffset, Bytes: f.Bytes, MaxTimestamp: f.MaxTimestamp, Pass: f.Pass,

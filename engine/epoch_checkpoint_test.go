@@ -177,7 +177,7 @@ func TestLastBatchOfATruncatedLogIsRewrittenOnlyWithProof(t *testing.T) {
 		want           bool
 	}{{0, -1, -1, true}, {1, -1, -1, false}, {1, 0, 77, true}, {0, 0, 78, false}} {
 		l.gen = c.gen
-		d := damage{header: batchOf(1, 1, 10, 77)[:record.HeaderBytes], file: &segmentFile{Summary: segment.Summary{MaxTimestamp: c.millis, MaxTimestampOffset: c.offset}}}
+		d := corruptRange{header: batchOf(1, 1, 10, 77)[:record.HeaderBytes], file: &segmentFile{Summary: segment.Summary{MaxTimestamp: c.millis, MaxTimestampOffset: c.offset}}}
 		if l.isOwnBatch(d) != c.want {
 			t.Errorf("%+v", c)
 		}

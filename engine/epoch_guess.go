@@ -57,21 +57,23 @@ func (r *recovery) noteGuess(from, to int64) {
 	}
 }
 
-func (d damage) overlaps(r OffsetRange) bool { return d.from.offset < r.To && r.From < d.to.offset }
+func (d corruptRange) overlaps(r OffsetRange) bool {
+	return d.from.offset < r.To && r.From < d.to.offset
+}
 
 // dropGuesses forgets the guessed ranges that are no longer quarantined.
 func (l *Log) dropGuesses() {
-	if len(l.memory.damages) > 0 { // they are not quarantined again yet
+	if len(l.memory.corruptRanges) > 0 { // they are not quarantined again yet
 		return
 	}
 	l.side.epochsGuessed = slices.DeleteFunc(l.side.epochsGuessed, func(r OffsetRange) bool {
-		return !slices.ContainsFunc(l.damages, func(d damage) bool { return d.overlaps(r) })
+		return !slices.ContainsFunc(l.corruptRanges, func(d corruptRange) bool { return d.overlaps(r) })
 	})
 }
 
-func (l *Log) epochGuess(d damage) EpochGuess {
+func (l *Log) epochGuess(d corruptRange) EpochGuess {
 	to := d.from.offset
-	for next := &d; next != nil && slices.ContainsFunc(l.side.epochsGuessed, next.overlaps); next = l.damageAt(to) {
+	for next := &d; next != nil && slices.ContainsFunc(l.side.epochsGuessed, next.overlaps); next = l.corruptRangeAt(to) {
 		to = next.to.offset
 	}
 	switch r := (OffsetRange{d.from.offset, to}); to {
@@ -85,7 +87,7 @@ func (l *Log) epochGuess(d damage) EpochGuess {
 }
 
 // correctEpochs gives the offsets [from, to) of d the epoch that a copy has for them, if theirs is a guess.
-func (l *Log) correctEpochs(d damage, from, to int64, epoch int32) {
+func (l *Log) correctEpochs(d corruptRange, from, to int64, epoch int32) {
 	if len(l.side.epochsGuessed) > 0 && to > l.start {
 		l.epochs = l.epochGuess(d).Correct(l.epochs, from, to, epoch)
 		l.truncateEpochs(l.next.offset)
@@ -119,7 +121,7 @@ func (l *Log) dropUnissuedEpoch(j *job, epoch int32) error {
 	start := l.epochs[len(l.epochs)-1].Start
 	l.truncateEpochs(start)
 	l.noteEpoch(epoch, start)
-	if err := l.findDamage(j, l.segments[l.segmentAt(start)], start); !errors.Is(err, ErrCorrupt) {
+	if err := l.findCorruption(j, l.segments[l.segmentAt(start)], start); !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	return nil

@@ -265,7 +265,7 @@ func (found *logFiles) differs(l *Log) bool {
 func (f *segmentFile) change(status disk.FileStatus) error {
 	switch l := f.log; {
 	case f.Sealed:
-		if f.NextOffset <= max(l.start, f.BaseOffset) || l.damageAt(f.BaseOffset) != nil || l.damageAt(f.NextOffset-1) != nil {
+		if f.NextOffset <= max(l.start, f.BaseOffset) || l.corruptRangeAt(f.BaseOffset) != nil || l.corruptRangeAt(f.NextOffset-1) != nil {
 			return nil
 		}
 		return changeOf(status, 0, f.Bytes) // a copy serves as well

@@ -44,9 +44,9 @@ func (l *Log) verifyFiles(j *job) {
 			l.fail(err)
 			return
 		case isMissing(found.status[i].Err):
-			_ = l.noteDamage(f, f.begin(), f.end(), errVanished)
+			_ = l.noteCorruptRange(f, f.begin(), f.end(), errVanished)
 		default:
-			_ = l.noteDamage(f, f.begin(), f.end(), record.ErrShort)
+			_ = l.noteCorruptRange(f, f.begin(), f.end(), record.ErrShort)
 		}
 	}
 	if l.meta.tampered(found.manifest, found.manifestVersion) && !l.truncation.active {

@@ -103,7 +103,7 @@ func TestChangedSealedSegmentIsQuarantined(t *testing.T) {
 			want = nil
 		}
 		r.pass(2 * DefaultFileCheckInterval)
-		if got := r.log.Quarantined(); !slices.Equal(got, want) || len(r.log.damages) != len(want) {
+		if got := r.log.Quarantined(); !slices.Equal(got, want) || len(r.log.corruptRanges) != len(want) {
 			r.Errorf("%v is quarantined, want %v", got, want)
 		}
 		r.fill(1, 10)
@@ -245,7 +245,7 @@ func TestCheckOfALogInUseSkipsSealedSegments(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.pass(time.Minute)
-	if r.fill(1, 10); len(r.log.damages) > 0 {
+	if r.fill(1, 10); len(r.log.corruptRanges) > 0 {
 		t.Error("the append has checked a sealed segment")
 	}
 }

@@ -156,16 +156,16 @@ func spacingFor(logs []*Log, bytesMax int64) (spacing, bytes int64) {
 // start offset, below which corruption is not tracked. A log whose ranges are being determined is left alone.
 func (c *indexCache) thin(f *segmentFile, spacing int64, newest int) bool {
 	l, before := f.log, f.indexBytes
-	if before == 0 || f.gone || l.opening() || l.truncation.active || l.damageLock.held {
+	if before == 0 || f.gone || l.opening() || l.truncation.active || l.corruptionLock.held {
 		return false
 	}
 	pinned := []int64{l.startDurable, l.start}
-	for _, d := range l.damagesOf(f) {
+	for _, d := range l.corruptRangesOf(f) {
 		if _, offset, ok := f.index.Behind(d.to.position - 1); ok {
 			pinned = append(pinned, offset)
 		}
 	}
-	for _, d := range l.memory.damages {
+	for _, d := range l.memory.corruptRanges {
 		pinned = append(pinned, d.To)
 	}
 	slices.Sort(pinned)

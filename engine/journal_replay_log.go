@@ -102,7 +102,7 @@ func (k *keeper) entryOf(id LogID) segment.CheckpointLog {
 // segments lack.
 func (g *logReplay) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	l.gen, l.start, l.side.epochsSaved = manifest.Gen, manifest.Start, slices.Clone(manifest.Epochs)
-	l.memory = logMemory{damages: manifest.Damages, scrubbedMillis: manifest.ScrubbedMillis} // dropping a segment writes it again
+	l.memory = logMemory{corruptRanges: manifest.Damages, scrubbedMillis: manifest.ScrubbedMillis} // dropping a segment writes it again
 	r := recovery{log: l, manifest: manifest, logReplay: g}
 	if err := r.takeFiles(j); err != nil {
 		return err

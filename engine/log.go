@@ -39,36 +39,36 @@ type Log struct {
 	usage   usage // see Usage
 
 	// Everything below belongs to the shard.
-	shard            *shard
-	directory        string
-	config           LogConfig
-	replica          Replica
-	plain            bool   // LogSpec.Plain
-	acceptsEnd       bool   // it is opened by Engine.AcceptEnd
-	gen              uint64 // raised by every truncation
-	epochs           []segment.Epoch
-	epochLead        int32 // the highest epoch given by Lead since the log was opened; -1 before
-	failed           error // why it is poisoned, or nil; the first error stays
-	closed           error // why it is closed, or nil
-	sealed           error // why it takes no more appends while it closes, or nil
-	settled          bool  // nothing will be written any more: the checkpoint may say so
-	retaining        bool  // a retention job runs
-	recycling        int   // jobs that recycle files which have left the log
-	cleaning         logCleaning
-	timed            timedAppends
-	lacks            stages.Cause // why the last append that had to wait found no room
-	quarantine       error        // why recovery quarantined the log, or nil
-	damages          []damage     // ranges that were found corrupt; readers of others go on
-	damagesCounted   int64        // of them in counters.damages
-	damageLock       jobLock      // held by the job that looks for them
-	repair           logRepair
-	memory           logMemory
-	fileCheck        logFileCheck
-	assumedStart     int64       // the offset of its start marker, or 0
-	scrubbed         uint64      // the pass of its shard's scrubber that has looked at it
-	truncation       truncation  // the truncation under way
-	beforeTruncation *durableEnd // set while the device may have the end from before a truncation or reset, or the new one
-	leaving          bool        // it is about to live on another shard: appends wait
+	shard                *shard
+	directory            string
+	config               LogConfig
+	replica              Replica
+	plain                bool   // LogSpec.Plain
+	acceptsEnd           bool   // it is opened by Engine.AcceptEnd
+	gen                  uint64 // raised by every truncation
+	epochs               []segment.Epoch
+	epochLead            int32 // the highest epoch given by Lead since the log was opened; -1 before
+	failed               error // why it is poisoned, or nil; the first error stays
+	closed               error // why it is closed, or nil
+	sealed               error // why it takes no more appends while it closes, or nil
+	settled              bool  // nothing will be written any more: the checkpoint may say so
+	retaining            bool  // a retention job runs
+	recycling            int   // jobs that recycle files which have left the log
+	cleaning             logCleaning
+	timed                timedAppends
+	lacks                stages.Cause   // why the last append that had to wait found no room
+	quarantine           error          // why recovery quarantined the log, or nil
+	corruptRanges        []corruptRange // ranges that were found corrupt; readers of others go on
+	corruptRangesCounted int64          // of them in counters.corruptRanges
+	corruptionLock       jobLock        // held by the job that looks for them
+	repair               logRepair
+	memory               logMemory
+	fileCheck            logFileCheck
+	assumedStart         int64       // the offset of its start marker, or 0
+	scrubbed             uint64      // the pass of its shard's scrubber that has looked at it
+	truncation           truncation  // the truncation under way
+	beforeTruncation     *durableEnd // set while the device may have the end from before a truncation or reset, or the new one
+	leaving              bool        // it is about to live on another shard: appends wait
 
 	// Segments, ascending; the last is active. prepared space for the next one
 	// is coming, and spares are freed segments that become coming ones.
@@ -377,7 +377,7 @@ func (l *Log) shut(err error) {
 	}
 	l.closed = fmt.Errorf("%w: %s", err, l.label)
 	l.noteDirty()
-	l.noteDamages()
+	l.noteCorruptRanges()
 	l.unstage(l.next.offset)
 	l.refuseWaiting(l.closed)
 	if l.replica != nil {

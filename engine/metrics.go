@@ -8,41 +8,41 @@ import (
 
 // counters are written by the shard and read by anybody.
 type counters struct {
-	appends, appendBytes     atomic.Int64
-	writes, writeBytes       atomic.Int64
-	shortWrites              atomic.Int64
-	flushes, flushNanos      atomic.Int64
-	frames, frameEntries     atomic.Int64
-	frameBytes               atomic.Int64
-	commits, commitNanos     atomic.Int64
-	trims, trimNanos         atomic.Int64
-	rolls, evictions         atomic.Int64
-	logs, poisoned           atomic.Int64
-	tailBytes                atomic.Int64
-	indexBytes               atomic.Int64
-	filesOpen                atomic.Int64
-	waiting, parked          atomic.Int64
-	windowFrom               atomic.Int64 // on Options.Monotonic
-	tailReads, tailReadBytes atomic.Int64
-	coldReads, coldReadBytes atomic.Int64
-	slowdown                 atomic.Int64 // of its disk, as of its last report
-	balance                  cacheBalance
-	coldDeviceBytes          atomic.Int64
-	coldHitBytes             atomic.Int64
-	coldCacheBytes           atomic.Int64
-	coldWaits                atomic.Int64
-	aheadReads, aheadBytes   atomic.Int64
-	aheadHits, aheadWasted   atomic.Int64
-	restored                 atomic.Int64
-	corruptions, damages     atomic.Int64 // found, and fenced now
-	readErrors, rereads      atomic.Int64
-	indexesRebuilt           atomic.Int64
-	checkpoints              atomic.Int64
-	segmentsDeleted          atomic.Int64
-	filesRemoved             atomic.Int64
-	unflushedSince           atomic.Int64 // on Options.Monotonic, 0 for nothing
-	recoveredBytes           atomic.Int64
-	recoveredNanos           atomic.Int64
+	appends, appendBytes       atomic.Int64
+	writes, writeBytes         atomic.Int64
+	shortWrites                atomic.Int64
+	flushes, flushNanos        atomic.Int64
+	frames, frameEntries       atomic.Int64
+	frameBytes                 atomic.Int64
+	commits, commitNanos       atomic.Int64
+	trims, trimNanos           atomic.Int64
+	rolls, evictions           atomic.Int64
+	logs, poisoned             atomic.Int64
+	tailBytes                  atomic.Int64
+	indexBytes                 atomic.Int64
+	filesOpen                  atomic.Int64
+	waiting, parked            atomic.Int64
+	windowFrom                 atomic.Int64 // on Options.Monotonic
+	tailReads, tailReadBytes   atomic.Int64
+	coldReads, coldReadBytes   atomic.Int64
+	slowdown                   atomic.Int64 // of its disk, as of its last report
+	balance                    cacheBalance
+	coldDeviceBytes            atomic.Int64
+	coldHitBytes               atomic.Int64
+	coldCacheBytes             atomic.Int64
+	coldWaits                  atomic.Int64
+	aheadReads, aheadBytes     atomic.Int64
+	aheadHits, aheadWasted     atomic.Int64
+	restored                   atomic.Int64
+	corruptions, corruptRanges atomic.Int64 // found, and fenced now
+	readErrors, rereads        atomic.Int64
+	indexesRebuilt             atomic.Int64
+	checkpoints                atomic.Int64
+	segmentsDeleted            atomic.Int64
+	filesRemoved               atomic.Int64
+	unflushedSince             atomic.Int64 // on Options.Monotonic, 0 for nothing
+	recoveredBytes             atomic.Int64
+	recoveredNanos             atomic.Int64
 
 	stagedAppends, writeGroups          atomic.Int64
 	windowUsed                          atomic.Bool // see diskIdle
@@ -293,7 +293,7 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		BackgroundSlowdown: max(c.slowdown.Load(), 1),
 		ColdWaits:          c.coldWaits.Load(), AheadReads: c.aheadReads.Load(), AheadBytes: c.aheadBytes.Load(),
 		AheadHitBytes: c.aheadHits.Load(), AheadWasteBytes: c.aheadWasted.Load(), RestoredBytes: c.restored.Load(),
-		Corruptions: c.corruptions.Load(), DamagedRanges: c.damages.Load(), ReadErrors: c.readErrors.Load(), Rereads: c.rereads.Load(),
+		Corruptions: c.corruptions.Load(), DamagedRanges: c.corruptRanges.Load(), ReadErrors: c.readErrors.Load(), Rereads: c.rereads.Load(),
 		IndexesRebuilt: c.indexesRebuilt.Load(), Checkpoints: c.checkpoints.Load(),
 		SegmentsDeleted: c.segmentsDeleted.Load(), FilesRemoved: c.filesRemoved.Load(),
 		RecoveredBytes: c.recoveredBytes.Load(), RecoveryTime: time.Duration(c.recoveredNanos.Load()),

@@ -289,7 +289,7 @@ func (s *shard) letGo(l *Log) {
 	s.reads.shut(l)
 	l.invalidateCold()
 	s.counters.logs.Add(-1)
-	s.counters.damages.Add(-l.damagesCounted)
+	s.counters.corruptRanges.Add(-l.corruptRangesCounted)
 	l.scrubbed = 0
 	l.fileCheck = logFileCheck{at: l.fileCheck.at}
 }
@@ -350,7 +350,7 @@ func (s *shard) adopt(m *moving) {
 	s.logs = append(s.logs, l)
 	s.indexes.addLog(l)
 	s.counters.logs.Add(1)
-	s.counters.damages.Add(l.damagesCounted)
+	s.counters.corruptRanges.Add(l.corruptRangesCounted)
 	s.counters.waiting.Add(l.waiting.length())
 	if len(m.block) > 0 {
 		l.keepBlock(m.block)

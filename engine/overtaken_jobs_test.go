@@ -32,7 +32,7 @@ var overtakenJobs = []overtakenJob{
 	{name: "damage search in an intact segment", run: func(r *overtakeRig) {
 		r.runJob(func(j *job, l *Log) error {
 			defer r.problems.Reset() // it warns that the segment is intact after all
-			return l.findDamage(j, l.segments[1], overtakeSecond)
+			return l.findCorruption(j, l.segments[1], overtakeSecond)
 		})
 	}},
 	{name: "scrub of a corrupt segment", prepare: func(r *overtakeRig) { r.corrupt(overtakeDamaged) }, run: (*overtakeRig).scrub},
@@ -118,11 +118,11 @@ func (r *overtakeRig) quarantine() {
 func (r *overtakeRig) recheck() {
 	l, f := r.log, r.log.segments[1]
 	cuts := f.revision
-	l.memory.damages, l.damages = l.damagesFound(), nil
-	l.noteDamages()
+	l.memory.corruptRanges, l.corruptRanges = l.corruptRangesFound(), nil
+	l.noteCorruptRanges()
 	l.recall()
-	r.await(func() bool { return l.memory.damages == nil })
-	if l.closed == nil && !f.gone && f.revision == cuts && l.damagedAt(overtakeDamaged) == nil {
+	r.await(func() bool { return l.memory.corruptRanges == nil })
+	if l.closed == nil && !f.gone && f.revision == cuts && l.corruptionAt(overtakeDamaged) == nil {
 		r.Error("the corrupt batch has been forgotten")
 	}
 }

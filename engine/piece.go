@@ -247,7 +247,7 @@ func (w *coldWorker) readAgain(p *ReadPart) error {
 	at, to, _, bad := v.choose()
 	if bad != nil {
 		// Nothing when it is not damaged after all: it is asked for again (restoreTries).
-		return l.findDamage(w.job, f, x.offset)
+		return l.findCorruption(w.job, f, x.offset)
 	}
 	p.addCold(f, b, start, at, to)
 	l.shard.counters.restored.Add(to - at)
@@ -262,5 +262,5 @@ func (l *Log) lends(x *piece) error {
 	case x.view.overtaken() || x.file.revoked:
 		return fmt.Errorf("%w: offset %d of %s was truncated or deleted", errGivenUp, x.offset, l.label)
 	}
-	return l.damagedAt(x.offset)
+	return l.corruptionAt(x.offset)
 }

@@ -217,8 +217,8 @@ func (m *plainMix) verify(possible []plainState) {
 		return s.start == got.start && s.end == got.end &&
 			slices.EqualFunc(s.batches, got.batches, func(a, b record.Batch) bool { return bytes.Equal(a[16:], b[16:]) })
 	}
-	if !slices.ContainsFunc(possible, same) || len(m.log.damages) > 0 {
-		m.Fatalf("the log has [%d, %d) and %d damages, want [%d, %d): %q", got.start, got.end, len(m.log.damages), possible[0].start, possible[0].end, m.history)
+	if !slices.ContainsFunc(possible, same) || len(m.log.corruptRanges) > 0 {
+		m.Fatalf("the log has [%d, %d) and %d damages, want [%d, %d): %q", got.start, got.end, len(m.log.corruptRanges), possible[0].start, possible[0].end, m.history)
 	}
 	m.state = got
 }

@@ -156,7 +156,7 @@ func (r *recovery) replayFrom(j *job, from int64) error {
 			return err
 		}
 	}
-	l.keepDamages()
+	l.keepCorruptRanges()
 	return nil
 }
 
@@ -203,7 +203,7 @@ func (r *recovery) replaySegment(j *job, f *segmentFile, from, limit int64, repl
 		if !known && doubts < doubtsMax {
 			// The scan does not read what is sealed, and notes no damage of records that are deleted.
 			doubts++
-			if err := l.findDamage(j, f, next); err != nil && !errors.Is(err, ErrCorrupt) {
+			if err := l.findCorruption(j, f, next); err != nil && !errors.Is(err, ErrCorrupt) {
 				return err
 			}
 			if to, known = l.quarantinedTo(f, next); !known {
@@ -223,7 +223,7 @@ func (r *recovery) replaySegment(j *job, f *segmentFile, from, limit int64, repl
 		if reason == nil {
 			reason = errMisplaced
 		}
-		l.noteDamage(f, mark{position: end, offset: max(from, next)}, f.end(), reason)
+		l.noteCorruptRange(f, mark{position: end, offset: max(from, next)}, f.end(), reason)
 		miss(f.NextOffset)
 	}
 	return nil

@@ -206,7 +206,7 @@ func (p *ReadPart) readable() (bool, error) {
 	if p.Offset >= p.end() || l.passed(p.Offset) {
 		return false, nil
 	}
-	if err := l.damagedAt(p.Offset); err != nil {
+	if err := l.corruptionAt(p.Offset); err != nil {
 		return false, err
 	}
 	return true, nil

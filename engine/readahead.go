@@ -408,14 +408,14 @@ func (w *coldWorker) readAheadInSegment(s *stream) bool {
 // index at the start of a segment, for readEnd.
 func (w *coldWorker) locate(at mark) (from mark, ok bool) {
 	if at.position > 0 {
-		return at, at.segment.log.damagedAt(at.offset) == nil
+		return at, at.segment.log.corruptionAt(at.offset) == nil
 	}
 	f := at.segment
 	if w.job.shard.files.open(w.job, f) != nil {
 		return at, false
 	}
 	x, err := f.log.indexOf(w.job, f)
-	if err != nil || f.log.damagedAt(at.offset) != nil {
+	if err != nil || f.log.corruptionAt(at.offset) != nil {
 		return at, false
 	}
 	at.position, at.offset = x.Find(at.offset)

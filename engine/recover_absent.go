@@ -87,9 +87,9 @@ func (f *segmentFile) sealedAbsent() bool { return f.Bytes == 0 && f.NextOffset 
 func (l *Log) quarantineAbsent() {
 	for _, f := range l.segments {
 		if f.absent && f.NextOffset > l.start {
-			_ = l.noteDamage(f, f.begin(), f.end(), errVanished)
+			_ = l.noteCorruptRange(f, f.begin(), f.end(), errVanished)
 		} else if f.short && f.NextOffset > l.start {
-			_ = l.noteDamage(f, f.begin(), f.end(), record.ErrShort)
+			_ = l.noteCorruptRange(f, f.begin(), f.end(), record.ErrShort)
 		}
 	}
 }
@@ -107,17 +107,17 @@ func (l *Log) Quarantined() []OffsetRange {
 }
 
 func (l *Log) publishQuarantined() {
-	coarse := slices.ContainsFunc(l.damages, func(d damage) bool { return !d.narrowed })
+	coarse := slices.ContainsFunc(l.corruptRanges, func(d corruptRange) bool { return !d.narrowed })
 	if coarse { // whoever sees a new range must not take it for narrowed
 		l.published.coarse.Store(true)
 	}
 	defer l.published.coarse.Store(coarse)
-	if len(l.damages) == 0 {
+	if len(l.corruptRanges) == 0 {
 		l.published.quarantined.Store(nil)
 		return
 	}
 	var all, joined []OffsetRange
-	for _, d := range l.damages {
+	for _, d := range l.corruptRanges {
 		if from := max(d.from.offset, l.start); from < d.to.offset {
 			all = append(all, OffsetRange{from, d.to.offset})
 		}

@@ -13,7 +13,7 @@ import (
 // fenced if it is still there; a file may have been brought back from a copy meanwhile. A wrong time moves the scrubber's next look, by
 // half an interval at most.
 type logMemory struct {
-	damages        []segment.Damage // of earlier lives, which nobody has looked at in this one
+	corruptRanges  []segment.Damage // of earlier lives, which nobody has looked at in this one
 	scrubbedMillis int64            // when the scrubber had last read all that was sealed; 0 for never
 	writing        bool
 }
@@ -30,12 +30,12 @@ func (l *Log) remember() {
 	}, func() { l.memory.writing = false })
 }
 
-// damagesFound is what a manifest says of the log's damage.
-func (l *Log) damagesFound() []segment.Damage {
-	found := slices.Clone(l.memory.damages)
-	for i := range l.damages {
-		d := &l.damages[i]
-		if d.file.gone || len(found) >= damagesMax {
+// corruptRangesFound is what a manifest says of the log's damage.
+func (l *Log) corruptRangesFound() []segment.Damage {
+	found := slices.Clone(l.memory.corruptRanges)
+	for i := range l.corruptRanges {
+		d := &l.corruptRanges[i]
+		if d.file.gone || len(found) >= corruptRangesMax {
 			continue
 		}
 		found = append(found, segment.Damage{
@@ -48,19 +48,19 @@ func (l *Log) damagesFound() []segment.Damage {
 
 // recall begins to look at what earlier lives have found.
 func (l *Log) recall() {
-	if len(l.memory.damages) == 0 || l.usable() != nil {
+	if len(l.memory.corruptRanges) == 0 || l.usable() != nil {
 		return
 	}
 	l.jobs++
 	l.shard.start("recall "+l.label, func(j *job) {
-		for _, d := range l.memory.damages {
+		for _, d := range l.memory.corruptRanges {
 			if err := l.retry(j, func() error { return l.lookAgain(j, d) }); isClosed(err) {
 				break
 			} else if err != nil {
 				l.shard.logger.Warn("cannot recheck a range quarantined before the restart", "log", l.label, "offset", d.From, "error", err)
 			}
 		}
-		if l.memory.damages = nil; l.usable() == nil {
+		if l.memory.corruptRanges = nil; l.usable() == nil {
 			l.dropGuesses()
 		}
 		l.jobs--
@@ -70,13 +70,13 @@ func (l *Log) recall() {
 // forgetRememberedFrom drops the ranges from before the restart that reach beyond a truncation, because other batches will
 // take their offsets and positions. It copies the list, which recall may be reading.
 func (l *Log) forgetRememberedFrom(offset int64) {
-	l.memory.damages = slices.DeleteFunc(slices.Clone(l.memory.damages), func(d segment.Damage) bool { return d.To > offset })
+	l.memory.corruptRanges = slices.DeleteFunc(slices.Clone(l.memory.corruptRanges), func(d segment.Damage) bool { return d.To > offset })
 }
 
 // lookAgain fences what is still damaged.
 func (l *Log) lookAgain(j *job, d segment.Damage) error {
 	at := slices.IndexFunc(l.segments, func(f *segmentFile) bool { return f.Sealed && f.BaseOffset == d.Segment && f.Pass == d.Pass })
-	if at < 0 || !slices.Contains(l.memory.damages, d) || d.To <= l.start || l.damagedAt(d.From) != nil {
+	if at < 0 || !slices.Contains(l.memory.corruptRanges, d) || d.To <= l.start || l.corruptionAt(d.From) != nil {
 		return nil
 	}
 	f := l.segments[at]
@@ -103,8 +103,8 @@ func (l *Log) recheck(j *job, f *segmentFile, from, to mark) error {
 		}
 	}
 	if !goesOn {
-		return l.findDamage(j, f, from.offset)
+		return l.findCorruption(j, f, from.offset)
 	}
-	_ = l.noteDamage(f, from, to, errRemembered)
+	_ = l.noteCorruptRange(f, from, to, errRemembered)
 	return nil
 }

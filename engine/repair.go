@@ -64,7 +64,7 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 			l.cleaning.running = true // a truncation waits for this
 			result, err = work(r)
 			fork = r.replayAhead()
-			if l.cleaning.running = false; len(l.damages) == 0 {
+			if l.cleaning.running = false; len(l.corruptRanges) == 0 {
 				l.cleaning.retryAt = 0
 			}
 		}
@@ -78,17 +78,17 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 	})
 }
 
-// damagesOf returns the quarantined ranges of f in ascending order.
-func (l *Log) damagesOf(f *segmentFile) []damage {
-	found := slices.DeleteFunc(slices.Clone(l.damages), func(d damage) bool { return d.file != f })
-	slices.SortFunc(found, func(a, b damage) int { return cmp.Compare(a.from.offset, b.from.offset) })
+// corruptRangesOf returns the quarantined ranges of f in ascending order.
+func (l *Log) corruptRangesOf(f *segmentFile) []corruptRange {
+	found := slices.DeleteFunc(slices.Clone(l.corruptRanges), func(d corruptRange) bool { return d.file != f })
+	slices.SortFunc(found, func(a, b corruptRange) int { return cmp.Compare(a.from.offset, b.from.offset) })
 	return found
 }
 
-// damagedSegments returns the segments that have quarantined ranges, in ascending order.
-func (l *Log) damagedSegments() []*segmentFile {
+// corruptSegments returns the segments that have quarantined ranges, in ascending order.
+func (l *Log) corruptSegments() []*segmentFile {
 	return slices.DeleteFunc(slices.Clone(l.segments), func(f *segmentFile) bool {
-		return !slices.ContainsFunc(l.damages, func(d damage) bool { return d.file == f })
+		return !slices.ContainsFunc(l.corruptRanges, func(d corruptRange) bool { return d.file == f })
 	})
 }
 

@@ -45,12 +45,12 @@ func (r *repair) discardSealed(f *segmentFile, offsets OffsetRange) error {
 	}
 	first, end := max(offsets.From, f.BaseOffset), min(offsets.To, f.NextOffset)
 	position, _ := index.Find(first)
-	for _, d := range l.damagesOf(f) { // the walk cannot pass them
+	for _, d := range l.corruptRangesOf(f) { // the walk cannot pass them
 		if d.to.offset <= first {
 			position = max(position, d.to.position)
 		}
 	}
-	d := damage{file: f, narrowed: true, discarded: true}
+	d := corruptRange{file: f, narrowed: true, discarded: true}
 	var w walker
 	_, _, err = w.walk(j, f, position, f.Bytes, func(batch record.Batch, at int64) bool {
 		if batch.BaseOffset() <= first {
@@ -64,11 +64,11 @@ func (r *repair) discardSealed(f *segmentFile, offsets OffsetRange) error {
 	}
 	if d.to.offset > first {
 		d.err = l.quarantineError(f, d.from, d.to, errDiscarded)
-		l.damages = append(l.damages, d)
-		l.noteDamages()
+		l.corruptRanges = append(l.corruptRanges, d)
+		l.noteCorruptRanges()
 	}
 	if d.to.offset < end {
-		return cmp.Or(l.findDamage(j, f, max(first, d.to.offset)), fmt.Errorf("%w: %s", ErrRepairInterrupted, l.label))
+		return cmp.Or(l.findCorruption(j, f, max(first, d.to.offset)), fmt.Errorf("%w: %s", ErrRepairInterrupted, l.label))
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (l *Log) Discarded() []OffsetRange {
 
 func (l *Log) publishDiscarded() {
 	var ranges []OffsetRange
-	for _, d := range l.damages {
+	for _, d := range l.corruptRanges {
 		if d.discarded {
 			ranges = append(ranges, OffsetRange{d.from.offset, d.to.offset})
 		}
@@ -93,6 +93,6 @@ func (l *Log) publishDiscarded() {
 	}
 }
 
-func (p *patcher) keeps(d damage) bool {
+func (p *patcher) keeps(d corruptRange) bool {
 	return d.discarded && slices.ContainsFunc(p.Keep, func(r OffsetRange) bool { return r.From <= d.from.offset && d.to.offset <= r.To })
 }

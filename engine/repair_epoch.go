@@ -20,7 +20,7 @@ import (
 // it leaves those whose epoch is uncertain to a patch. REQUIRES: f is narrowed.
 func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 	l := r.log
-	for _, d := range l.damagesOf(f) {
+	for _, d := range l.corruptRangesOf(f) {
 		epoch := l.epochAt(d.from.offset + 1)
 		if d.header == nil || d.discarded || d.vanished || f.absent || epoch < 0 || d.header.LeaderEpoch() == epoch {
 			continue
@@ -56,14 +56,14 @@ func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 
 // mayLackEpoch reports whether the header of d has an epoch that fits between the log's epochs of that batch and the next.
 // The header may then be right, and the checkpoint or manifest restored from before that epoch.
-func (l *Log) mayLackEpoch(d damage) bool {
+func (l *Log) mayLackEpoch(d corruptRange) bool {
 	epoch := d.header.LeaderEpoch()
 	return l.epochAt(d.from.offset+1) < epoch && epoch < l.epochAt(d.to.offset+1)
 }
 
 // isOwnBatch reports whether the batch of d is the one that the log had there: the segment's summary has its timestamp
 // or, if that is of another batch, no truncation can have replaced it.
-func (l *Log) isOwnBatch(d damage) bool {
+func (l *Log) isOwnBatch(d corruptRange) bool {
 	if d.file.MaxTimestampOffset == d.from.offset {
 		return d.file.MaxTimestamp == d.header.MaxTimestamp()
 	}
@@ -73,12 +73,12 @@ func (l *Log) isOwnBatch(d damage) bool {
 // mayBeDivergent reports whether the batch of d may really be of its header's epoch, as in a file that was restored from
 // before a truncation. No batch of this log would follow it in that file. With peers, any batch may be: if the log's
 // epochs are from a restored file, it has matched a leader that has other records there, and has copied what follows.
-func (l *Log) mayBeDivergent(d damage) bool {
-	if !l.hasPeers() && d.to.position < d.file.Bytes && l.damageAt(d.to.offset) == nil {
+func (l *Log) mayBeDivergent(d corruptRange) bool {
+	if !l.hasPeers() && d.to.position < d.file.Bytes && l.corruptRangeAt(d.to.offset) == nil {
 		return false
 	}
 	lowest, epoch := int32(0), d.header.LeaderEpoch()
-	if d.from.position > 0 && d.from.offset > l.start && l.damageAt(d.from.offset-1) == nil {
+	if d.from.position > 0 && d.from.offset > l.start && l.corruptRangeAt(d.from.offset-1) == nil {
 		lowest = l.epochAt(d.from.offset)
 	}
 	return epoch >= lowest && (l.epochLead < 0 || epoch <= max(l.epochLead, l.lastEpoch()))

@@ -29,7 +29,7 @@ type Defect struct {
 	Position, End int64
 }
 
-func (l *Log) defect(d damage) Defect {
+func (l *Log) defect(d corruptRange) Defect {
 	return Defect{OffsetRange{d.from.offset, d.to.offset}, d.header, slices.Clone(l.epochs), l.epochGuess(d),
 		d.file.Name(segment.LogSuffix), d.from.position, d.to.position}
 }
@@ -41,14 +41,14 @@ func (l *Log) defect(d damage) Defect {
 func (e *Engine) Narrow(ctx context.Context, id LogID, again bool) ([]Defect, error) {
 	return repairLog(ctx, e, id, func(r *repair) (defects []Defect, err error) {
 		l := r.log
-		for _, f := range l.damagedSegments() {
+		for _, f := range l.corruptSegments() {
 			if err := r.narrowSegment(f, again); err != nil {
 				return nil, err
 			}
 			if err := r.restoreEpochs(f, again); err != nil {
 				return nil, err
 			}
-			for _, d := range l.damagesOf(f) {
+			for _, d := range l.corruptRangesOf(f) {
 				defects = append(defects, l.defect(d))
 			}
 		}
@@ -69,14 +69,14 @@ func (r *repair) narrowSegment(f *segmentFile, again bool) error {
 		return err
 	}
 	if size == 0 || f.sealedAbsent() {
-		for i := range l.damages {
-			l.damages[i].narrowed = l.damages[i].narrowed || l.damages[i].file == f
+		for i := range l.corruptRanges {
+			l.corruptRanges[i].narrowed = l.corruptRanges[i].narrowed || l.corruptRanges[i].file == f
 		}
-		l.noteDamages()
+		l.noteCorruptRanges()
 		return nil
 	}
 	again = again || plan.RoundDown(size) != f.prepared
-	due := slices.DeleteFunc(l.damagesOf(f), func(d damage) bool { return d.discarded || !again && d.narrowed && !d.vanished })
+	due := slices.DeleteFunc(l.corruptRangesOf(f), func(d corruptRange) bool { return d.discarded || !again && d.narrowed && !d.vanished })
 	if len(due) == 0 {
 		return nil
 	}
@@ -113,10 +113,10 @@ func (r *repair) sizeOf(f *segmentFile) (int64, error) {
 // survey reads f between two places, quarantines exactly the corrupt batches there, and brings the index up to date.
 func (r *repair) survey(f *segmentFile, from, to mark) error {
 	l, j := r.log, r.job
-	if err := l.damageLock.lock(j); err != nil {
+	if err := l.corruptionLock.lock(j); err != nil {
 		return err
 	}
-	defer l.damageLock.unlock(j.shard)
+	defer l.corruptionLock.unlock(j.shard)
 	if err := j.within(l.viewOf(f), func() error { return r.surveyInView(f, from, to) }); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (r *repair) surveyInView(f *segmentFile, from, to mark) error {
 		to = f.end()
 	}
 	begin, interval := x.NextOffset, int64(l.config.IndexIntervalBytes)
-	var found []damage
+	var found []corruptRange
 	var w walker
 	for x.NextOffset < to.offset {
 		_, reason, err := w.walk(j, f, x.Position, to.position, func(batch record.Batch, _ int64) bool {
@@ -152,8 +152,8 @@ func (r *repair) surveyInView(f *segmentFile, from, to mark) error {
 		if x.NextOffset >= to.offset {
 			break
 		}
-		d := damage{file: f, from: mark{position: x.Position, offset: x.NextOffset}, to: to, narrowed: true}
-		if len(l.damages)+len(found) < narrowedMax {
+		d := corruptRange{file: f, from: mark{position: x.Position, offset: x.NextOffset}, to: to, narrowed: true}
+		if len(l.corruptRanges)+len(found) < narrowedMax {
 			if err := r.measure(&d, old); err != nil {
 				return err
 			}
@@ -168,7 +168,7 @@ func (r *repair) surveyInView(f *segmentFile, from, to mark) error {
 	if old != nil {
 		x.Splice(old)
 	}
-	r.replaceDamages(f, OffsetRange{begin, to.offset}, found)
+	r.replaceCorruptRanges(f, OffsetRange{begin, to.offset}, found)
 	l.invalidateCold()
 	j.shard.indexes.forget(f)
 	f.index, f.MaxTimestamp, f.MaxTimestampOffset = x, x.MaxTimestamp, x.MaxTimestampOffset
@@ -177,7 +177,7 @@ func (r *repair) surveyInView(f *segmentFile, from, to mark) error {
 }
 
 // narrowedMax bounds the ranges of a log that Narrow tells apart.
-const narrowedMax = 16 * damagesMax
+const narrowedMax = 16 * corruptRangesMax
 
 // rewindIndex returns the index of f and a copy that ends at an intact place at or before from. If there is no index
 // to believe, old is nil and the copy is empty.
@@ -201,7 +201,7 @@ func (r *repair) rewindIndex(f *segmentFile, from mark) (old, part *segment.Inde
 }
 
 // measure lowers d.to to the first place after d.from where the segment provably goes on.
-func (r *repair) measure(d *damage, index *segment.Index) error {
+func (r *repair) measure(d *corruptRange, index *segment.Index) error {
 	l, j, f := r.log, r.job, d.file
 	if index != nil {
 		at, err := l.resume(j, f, &chain{index: &segment.Index{Position: d.from.position}, known: index, agrees: true}, d.to.position)
@@ -237,16 +237,16 @@ func (r *repair) measure(d *damage, index *segment.Index) error {
 	return err
 }
 
-// replaceDamages puts found in the place of the quarantined ranges of f that lie within surveyed.
-func (r *repair) replaceDamages(f *segmentFile, surveyed OffsetRange, found []damage) {
+// replaceCorruptRanges puts found in the place of the quarantined ranges of f that lie within surveyed.
+func (r *repair) replaceCorruptRanges(f *segmentFile, surveyed OffsetRange, found []corruptRange) {
 	l := r.log
-	l.damages = slices.DeleteFunc(l.damages, func(d damage) bool {
+	l.corruptRanges = slices.DeleteFunc(l.corruptRanges, func(d corruptRange) bool {
 		within := d.file == f && d.from.offset >= surveyed.From && d.to.offset <= surveyed.To
-		if within && !slices.ContainsFunc(found, func(x damage) bool { return x.from.offset <= d.from.offset && x.to.offset >= d.to.offset }) {
+		if within && !slices.ContainsFunc(found, func(x corruptRange) bool { return x.from.offset <= d.from.offset && x.to.offset >= d.to.offset }) {
 			l.expose(d.from.offset)
 		}
 		return within
 	})
-	l.damages = append(l.damages, found...)
-	l.keepDamages()
+	l.corruptRanges = append(l.corruptRanges, found...)
+	l.keepCorruptRanges()
 }

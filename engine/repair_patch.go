@@ -52,7 +52,7 @@ func (e *Engine) Patch(ctx context.Context, id LogID, patch Patch) ([]OffsetRang
 		err     error
 	}
 	o, err := repairLog(ctx, e, id, func(r *repair) (o outcome, _ error) {
-		for _, f := range r.log.damagedSegments() {
+		for _, f := range r.log.corruptSegments() {
 			p := &patcher{repair: r, Patch: patch, segment: f, cleaned: math.MaxInt64}
 			err := p.run()
 			if o.patched, o.err = append(o.patched, p.patched...), cmp.Or(o.err, err); isPreempted(err) || isClosed(err) {
@@ -80,20 +80,20 @@ type patcher struct {
 	mayBeAborted   bool  // some are transactional, and their source has not compacted them
 }
 
-func (p *patcher) available(d damage) bool {
+func (p *patcher) available(d corruptRange) bool {
 	return slices.ContainsFunc(p.Available, func(r OffsetRange) bool { return r.From <= max(d.from.offset, p.log.start) && d.to.offset <= r.To })
 }
 
 func (p *patcher) run() error {
 	l, f := p.log, p.segment
-	if !slices.ContainsFunc(l.damagesOf(f), p.available) {
+	if !slices.ContainsFunc(l.corruptRangesOf(f), p.available) {
 		return nil
 	}
 	if err := p.seal(f); err != nil {
 		return err
 	}
 	var misfit []byte // the beginning of the first range that needs a rewrite
-	for _, d := range l.damagesOf(f) {
+	for _, d := range l.corruptRangesOf(f) {
 		size := d.to.position - d.from.position
 		if !p.available(d) || d.vanished || d.discarded || f.absent || size > inPlaceBytesMax {
 			continue
@@ -118,15 +118,15 @@ func (p *patcher) run() error {
 			misfit = batches
 		}
 	}
-	rest := slices.DeleteFunc(l.damagesOf(f), p.keeps)
-	if len(rest) == 0 || slices.ContainsFunc(rest, func(d damage) bool { return !p.available(d) }) {
+	rest := slices.DeleteFunc(l.corruptRangesOf(f), p.keeps)
+	if len(rest) == 0 || slices.ContainsFunc(rest, func(d corruptRange) bool { return !p.available(d) }) {
 		return nil
 	}
 	return p.rewrite(rest, misfit)
 }
 
 // fetch returns verified batches of d from offset on.
-func (p *patcher) fetch(d damage, offset int64) ([]byte, error) {
+func (p *patcher) fetch(d corruptRange, offset int64) ([]byte, error) {
 	l, defect := p.log, p.log.defect(d)
 	var got PatchBatches
 	err := p.job.offload(func() (err error) {
@@ -232,7 +232,7 @@ func (p *patcher) doubtReplica(from, to int64) error {
 
 // overwrite writes batches over d, which has their size. Other bytes of the first and the last block are written as they
 // are, so an interrupted write harms nothing outside of d.
-func (p *patcher) overwrite(d damage, batches []byte) error {
+func (p *patcher) overwrite(d corruptRange, batches []byte) error {
 	l, j, f := p.log, p.job, p.segment
 	if err := p.prepareLog(); err != nil {
 		return err
@@ -255,7 +255,7 @@ func (p *patcher) overwrite(d damage, batches []byte) error {
 	if err := p.survey(f, d.from, d.to); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(l.damages, func(x damage) bool { return x.from.offset < d.to.offset && x.to.offset > d.from.offset }) {
+	if slices.ContainsFunc(l.corruptRanges, func(x corruptRange) bool { return x.from.offset < d.to.offset && x.to.offset > d.from.offset }) {
 		return nil // the disk does not return what was written, so the segment is rewritten elsewhere
 	}
 	p.done(d)
@@ -283,7 +283,7 @@ func (p *patcher) writeBlocks(file disk.File, size, position int64, batches []by
 	return j.flush(file)
 }
 
-func (p *patcher) done(d damage) {
+func (p *patcher) done(d corruptRange) {
 	p.log.dropGuesses()
 	p.patched = append(p.patched, OffsetRange{d.from.offset, d.to.offset})
 	p.job.shard.counters.patches.Add(1)
@@ -291,7 +291,7 @@ func (p *patcher) done(d damage) {
 
 // rewrite replaces the segment by a new file with its intact batches and the fetched ones. fetched may have the first
 // batches of one of the ranges.
-func (p *patcher) rewrite(damages []damage, fetched []byte) error {
+func (p *patcher) rewrite(corruptRanges []corruptRange, fetched []byte) error {
 	l, j, f, out := p.log, p.job, p.segment, &p.file
 	marker := segment.PassName(f.BaseOffset, l.cleaning.pass+1, segment.LogSuffix) + segment.NewSuffix
 	if err := p.createMarker(marker); err != nil {
@@ -299,7 +299,7 @@ func (p *patcher) rewrite(damages []damage, fetched []byte) error {
 	}
 	keep, err := false, out.create(j, l, f.BaseOffset)
 	if err == nil {
-		err = cmp.Or(p.copyAll(damages, fetched), p.check(f))
+		err = cmp.Or(p.copyAll(corruptRanges, fetched), p.check(f))
 	}
 	if err == nil {
 		err = out.finish(&p.cleanPass)
@@ -307,19 +307,19 @@ func (p *patcher) rewrite(damages []damage, fetched []byte) error {
 	if err == nil {
 		err = p.prepareLog()
 	}
-	discarded := slices.ContainsFunc(damages, func(d damage) bool { return d.discarded })
+	discarded := slices.ContainsFunc(corruptRanges, func(d corruptRange) bool { return d.discarded })
 	// A copy of the same size has the same batches. A smaller one has no others, unless a part of it is compacted further.
 	if err == nil && (discarded || p.mayBeAborted && (out.index.Position > f.Bytes || out.index.Position < f.Bytes && p.compactedBelow > 0)) {
-		err = p.doubtReplica(damages[0].from.offset, f.NextOffset)
+		err = p.doubtReplica(corruptRanges[0].from.offset, f.NextOffset)
 	}
 	if err == nil {
-		l.expose(damages[0].from.offset)
+		l.expose(corruptRanges[0].from.offset)
 		l.leaveBehind(l.segments[:l.segmentAt(f.BaseOffset)+1])
 		keep, err = p.swap([]*segmentFile{f}, out.summary([]*segmentFile{f}, f.HorizonMillis), false)
 	}
 	if err == nil {
 		f.named = false // its blocks may be bad, so it is not reused
-		for _, d := range damages {
+		for _, d := range corruptRanges {
 			p.done(d)
 		}
 	}
@@ -351,10 +351,10 @@ func (p *patcher) createMarker(name string) error {
 	return cmp.Or(j.close(file), l.syncDirectory(j))
 }
 
-func (p *patcher) copyAll(damages []damage, fetched []byte) error {
+func (p *patcher) copyAll(corruptRanges []corruptRange, fetched []byte) error {
 	defer p.job.releaseStep()
 	at := p.segment.begin()
-	for _, d := range damages {
+	for _, d := range corruptRanges {
 		if err := p.copyIntact(at, d.from); err != nil {
 			return err
 		}
@@ -393,7 +393,7 @@ func (p *patcher) copyIntact(from, to mark) error {
 		return failed == nil
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return l.noteDamage(f, mark{position: from.position, offset: from.offset}, to, errVanished)
+		return l.noteCorruptRange(f, mark{position: from.position, offset: from.offset}, to, errVanished)
 	}
 	if err = cmp.Or(failed, err); err != nil || next == to.offset {
 		return err

@@ -106,7 +106,7 @@ func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 	l.gen++
 	l.start, l.highWatermark, l.epochs = to.Offset, to.Offset, slices.Clone(to.Epochs)
 	l.truncateEpochs(to.Offset)
-	l.cleaning.cleaned, l.memory.damages = 0, nil
+	l.cleaning.cleaned, l.memory.corruptRanges = 0, nil
 	if !l.plain {
 		l.side.snapshots = append(l.side.snapshots, to.Offset)
 	}
@@ -114,7 +114,7 @@ func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 	for _, f := range old {
 		f.gone = true
 	}
-	l.keepDamages()
+	l.keepCorruptRanges()
 	l.noteStored()
 	if err := l.writeManifest(j); err != nil {
 		return err

@@ -239,7 +239,7 @@ func (l *Log) recycleAll(gone []*segmentFile) {
 // startMoved tells replica and readers of a new start offset.
 func (l *Log) startMoved() {
 	l.highWatermark = max(l.highWatermark, l.start)
-	l.keepDamages()
+	l.keepCorruptRanges()
 	l.trimCold()
 	if l.usable() == nil {
 		l.step(Event{Kind: EventStartAdvanced})

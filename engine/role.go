@@ -227,8 +227,8 @@ func (l *Log) publishState() {
 	if l.config.relaxed() {
 		state.Stored = l.written
 	}
-	if len(l.damages) > 0 {
-		state.Damage = l.damages[0].err
+	if len(l.corruptRanges) > 0 {
+		state.Damage = l.corruptRanges[0].err
 		for _, r := range l.Quarantined() {
 			state.Unreadable += r.To - r.From
 		}

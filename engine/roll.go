@@ -181,7 +181,7 @@ func (l *Log) givePrepared(j *job) bool {
 // manifest is the log's state as log.meta holds it.
 func (l *Log) manifest() *segment.Manifest {
 	m := &segment.Manifest{LogID: l.id, Gen: l.gen, Start: l.start, Cleaned: l.cleaning.cleaned, Label: l.label, Epochs: l.epochs,
-		ScrubbedMillis: l.memory.scrubbedMillis, Damages: l.damagesFound()}
+		ScrubbedMillis: l.memory.scrubbedMillis, Damages: l.corruptRangesFound()}
 	if l.truncation.recorded && !l.shard.faults.forgetCut.on() {
 		m.State, m.Cut = segment.Cutting, l.truncation.offset
 	}

@@ -27,7 +27,7 @@ var errAside = errors.New("engine: nothing left to scrub")
 //
 //	timer ─▶ pass: log by log, segment by segment ─▶ piece: wait for its time, and for the
 //	  ▲                                          scheduler ─▶ read ─▶ check ─┬─ as it should be ─▶ next
-//	  └───────── the pass is over ◀──────────────────────────────────────────└─ findDamage ─▶ behind it
+//	  └───────── the pass is over ◀──────────────────────────────────────────└─ findCorruption ─▶ behind it
 //
 // Between two pieces it holds nothing: no memory, no file, no log. Its reads are background work
 // for the scheduler. Each log remembers when all of it was looked at: a pass begins with the one for which that is longest ago, and leaves
@@ -117,7 +117,7 @@ func (x *scrubber) ended() {
 	g.since.Store(int64(s.now - (age - (s.now - x.began))))
 	g.total.Store(g.done.Load())
 	if g.done.Load() > 0 { // before the first segment is full there is nothing to say
-		s.logger.Info("scrub completed", "shard", s.number, "bytes", g.done.Load(), "took", s.now-x.began, "damaged", s.counters.damages.Load())
+		s.logger.Info("scrub completed", "shard", s.number, "bytes", g.done.Load(), "took", s.now-x.began, "damaged", s.counters.corruptRanges.Load())
 	}
 	s.timers.set(&x.timer, x.plan.NextPass(s.now-age, s.now), x)
 }
@@ -206,7 +206,7 @@ func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 		if ofSegment.overtaken() {
 			return nil
 		}
-		if d := l.damageAt(at.offset); d != nil {
+		if d := l.corruptRangeAt(at.offset); d != nil {
 			at = d.to
 			continue
 		}
@@ -235,7 +235,7 @@ func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 			return nil // it has been said, and nothing of it is on the disk
 		case bad != nil:
 			doubts++
-			if err := l.findDamage(j, f, next.offset); isClosed(err) {
+			if err := l.findCorruption(j, f, next.offset); isClosed(err) {
 				return err
 			}
 		}

@@ -63,7 +63,7 @@ func TestScrubFindsWhatHasRotted(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.expect(all[second.BaseOffset/2:bad], got)
-	behind := int(r.log.damages[0].to.offset) / 2
+	behind := int(r.log.corruptRanges[0].to.offset) / 2
 	if behind > bad+3 {
 		t.Errorf("batches %d to %d are fenced for one that is damaged", bad, behind-1)
 	}
@@ -88,7 +88,7 @@ func TestScrubFindsEveryKindOfDamage(t *testing.T) {
 			if m := r.step.Metrics(); m.DamagedRanges != 1 || m.ScrubPasses != 1 {
 				t.Fatalf("%d ranges fenced, %d passes", m.DamagedRanges, m.ScrubPasses)
 			}
-			if d := r.log.damages[0]; d.from.offset != 6 {
+			if d := r.log.corruptRanges[0]; d.from.offset != 6 {
 				t.Errorf("offsets [%d, %d) are fenced", d.from.offset, d.to.offset)
 			}
 		})

@@ -437,7 +437,7 @@ func (l *Log) rebuildIndex(j *job, f *segmentFile) (x *segment.Index, err error)
 		}
 		x = c.index
 		if x.Position < f.Bytes {
-			_ = l.noteDamage(f, mark{position: x.Position, offset: x.NextOffset}, f.end(), c.reason)
+			_ = l.noteCorruptRange(f, mark{position: x.Position, offset: x.NextOffset}, f.end(), c.reason)
 			return nil
 		}
 		l.shard.counters.indexesRebuilt.Add(1)

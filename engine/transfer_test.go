@@ -233,7 +233,7 @@ func TestCleanReaderJoinsBatchesAcrossChunks(t *testing.T) {
 		for name, corrupt := range map[string][]byte{
 			"flipped": flipped, "zeroed": zeroed, "short batch": segment[:len(segment)-1], "short header": segment[:last+5],
 		} {
-			var damage *cleanDamage
+			var damage *cleanCorruption
 			if _, position, err := readInChunks(corrupt, chunkBytes); !errors.As(err, &damage) || position != int64(last) {
 				t.Fatalf("%s, chunks of %d bytes: stopped at %d, want %d: %v", name, chunkBytes, position, last, err)
 			}

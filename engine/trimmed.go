@@ -105,7 +105,7 @@ func (l *Log) rewriteDue() bool {
 		return false
 	}
 	fits := !s.space.known || t.KeptBytes <= s.space.free-s.space.min/2 // see watermark.borrow
-	return fits && s.now >= l.trimmed.retryAt && len(l.damagesOf(f)) == 0
+	return fits && s.now >= l.trimmed.retryAt && len(l.corruptRangesOf(f)) == 0
 }
 
 // rewriteQueue rewrites one segment of a shard at a time, which bounds the descriptors and the extra space.

@@ -85,8 +85,8 @@ func TestPowerCutWhileTrimmedSpaceIsFreed(t *testing.T) {
 		after := r.again(d, uint64(step))
 		r.expect(want, r.readAll(want[0].BaseOffset()))
 		r.pass(plan.QuietAfter)
-		if used := after.BytesUsed() - queueJournalBytes; used > 512<<10 || len(r.log.damages) > 0 {
-			t.Fatalf("step %d leaves %d bytes and %d damages: %v", step, used, len(r.log.damages), after.List())
+		if used := after.BytesUsed() - queueJournalBytes; used > 512<<10 || len(r.log.corruptRanges) > 0 {
+			t.Fatalf("step %d leaves %d bytes and %d damages: %v", step, used, len(r.log.corruptRanges), after.List())
 		}
 		r.close()
 	}
@@ -103,8 +103,8 @@ func TestCorruptKeptBatchIsNotRewritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.pass(plan.QuietAfter)
-	if l := r.log; l.segments[0] != f || l.failed != nil || len(l.damages) != 1 || l.damages[0].from.offset != want[1].BaseOffset() {
-		t.Errorf("the log has the damages %v, the files %v and the error %v", l.damages, d.List(), l.failed)
+	if l := r.log; l.segments[0] != f || l.failed != nil || len(l.corruptRanges) != 1 || l.corruptRanges[0].from.offset != want[1].BaseOffset() {
+		t.Errorf("the log has the damages %v, the files %v and the error %v", l.corruptRanges, d.List(), l.failed)
 	}
 }
 

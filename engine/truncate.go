@@ -74,10 +74,10 @@ func (l *Log) quarantineBelow(j *job, offset int64) error {
 			if err != nil || reason == nil {
 				return err
 			}
-			if err := l.findDamage(j, f, x.NextOffset); err == nil || isClosed(err) || l.damageAt(x.NextOffset) == nil {
+			if err := l.findCorruption(j, f, x.NextOffset); err == nil || isClosed(err) || l.corruptRangeAt(x.NextOffset) == nil {
 				return err // it reads well now
 			}
-			if l.damageAt(x.NextOffset).to.offset > offset {
+			if l.corruptRangeAt(x.NextOffset).to.offset > offset {
 				break
 			}
 		}
@@ -251,7 +251,7 @@ func (l *Log) truncateFiles(j *job) error {
 	l.truncateEpochs(end.offset)
 	l.start = min(l.start, end.offset) // the batch that holds both went as a whole
 	l.forgetRememberedFrom(end.offset)
-	l.keepDamages()
+	l.keepCorruptRanges()
 	l.cleaning.cleaned = min(l.cleaning.cleaned, end.offset)
 	l.gen++
 	l.truncation.recorded = false
@@ -346,10 +346,10 @@ func (l *Log) runBelow(j *job, f *segmentFile, cut int64) (x *segment.Index, rea
 
 // quarantinedTo returns the end of the quarantined range of f that begins at offset, also of one that only the manifest knows yet.
 func (l *Log) quarantinedTo(f *segmentFile, offset int64) (to mark, ok bool) {
-	if d := l.damageAt(offset); d != nil {
+	if d := l.corruptRangeAt(offset); d != nil {
 		return d.to, true
 	}
-	for _, d := range l.memory.damages {
+	for _, d := range l.memory.corruptRanges {
 		if d.Segment == f.BaseOffset && d.Pass == f.Pass && d.From == offset && d.To > offset && d.ToPosition <= f.prepared {
 			return mark{position: d.ToPosition, offset: d.To}, true
 		}

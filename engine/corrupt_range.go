@@ -28,16 +28,16 @@ var errVanished = errors.New("the file is missing from its directory")
 var errRemembered = errors.New("the stored batch is corrupt")
 
 const (
-	// damagesMax is how many ranges of a log are told apart. Of one that is rotten through and
+	// corruptRangesMax is how many ranges of a log are told apart. Of one that is rotten through and
 	// through the rest of the segment is fenced each time.
-	damagesMax = 256
+	corruptRangesMax = 256
 	// resumesMax is how many entries of an index are tried behind a damaged batch.
 	resumesMax = 256
 )
 
-// damage is a range of a segment that is not what was written. It is never served;
+// corruptRange is a range of a segment that is not what was written. It is never served;
 // what lies before and behind it is.
-type damage struct {
+type corruptRange struct {
 	file     *segmentFile
 	from, to mark // to is the segment's end when nothing behind the damage can be trusted
 	err      error
@@ -51,18 +51,18 @@ type damage struct {
 func (f *segmentFile) begin() mark { return mark{segment: f, offset: f.BaseOffset} }
 func (f *segmentFile) end() mark   { return mark{segment: f, position: f.Bytes, offset: f.NextOffset} }
 
-// noteDamage fences what lies in f between two places.
-func (l *Log) noteDamage(f *segmentFile, from, to mark, reason error) error {
-	if err := l.damagedAt(from.offset); err != nil {
+// noteCorruptRange fences what lies in f between two places.
+func (l *Log) noteCorruptRange(f *segmentFile, from, to mark, reason error) error {
+	if err := l.corruptionAt(from.offset); err != nil {
 		return err
 	}
-	if len(l.damages) >= damagesMax {
+	if len(l.corruptRanges) >= corruptRangesMax {
 		to = f.end()
 	}
 	err := l.quarantineError(f, from, to, reason)
-	l.damages = append(l.damages, damage{file: f, from: from, to: to, err: err, vanished: reason == errVanished})
+	l.corruptRanges = append(l.corruptRanges, corruptRange{file: f, from: from, to: to, err: err, vanished: reason == errVanished})
 	l.shard.counters.corruptions.Add(1)
-	l.noteDamages()
+	l.noteCorruptRanges()
 	l.shard.logger.Error("stored batches are damaged and quarantined; other offsets are still served",
 		"log", l.label, "from", from.offset, "to", to.offset-1, "error", err)
 	l.remember()
@@ -76,48 +76,48 @@ func (l *Log) quarantineError(f *segmentFile, from, to mark, reason error) error
 	}
 }
 
-// noteDamages counts the ranges that are fenced now.
-func (l *Log) noteDamages() {
-	n := int64(len(l.damages))
+// noteCorruptRanges counts the ranges that are fenced now.
+func (l *Log) noteCorruptRanges() {
+	n := int64(len(l.corruptRanges))
 	if l.closed != nil {
 		n = 0
 	}
-	if n > 0 || l.damagesCounted > 0 {
+	if n > 0 || l.corruptRangesCounted > 0 {
 		l.invalidateCold()
 	}
-	l.shard.counters.damages.Add(n - l.damagesCounted)
-	l.damagesCounted = n
+	l.shard.counters.corruptRanges.Add(n - l.corruptRangesCounted)
+	l.corruptRangesCounted = n
 	l.publishDiscarded() // first, so that no reader takes them for corrupt
 	l.publishQuarantined()
 	l.restate()
 }
 
-// keepDamages forgets the ranges of offsets that the log does not have any more.
-func (l *Log) keepDamages() {
-	kept := l.damages[:0]
-	for _, d := range l.damages {
+// keepCorruptRanges forgets the ranges of offsets that the log does not have any more.
+func (l *Log) keepCorruptRanges() {
+	kept := l.corruptRanges[:0]
+	for _, d := range l.corruptRanges {
 		if d.to.offset = min(d.to.offset, l.next.offset); d.to.offset > l.start && d.from.offset < d.to.offset {
 			kept = append(kept, d)
 		}
 	}
-	clear(l.damages[len(kept):])
-	l.damages = kept
+	clear(l.corruptRanges[len(kept):])
+	l.corruptRanges = kept
 	l.dropGuesses()
-	l.noteDamages()
+	l.noteCorruptRanges()
 }
 
-// damagedAt returns the error of the fenced range that holds offset, or nil.
-func (l *Log) damagedAt(offset int64) error {
-	if d := l.damageAt(offset); d != nil {
+// corruptionAt returns the error of the fenced range that holds offset, or nil.
+func (l *Log) corruptionAt(offset int64) error {
+	if d := l.corruptRangeAt(offset); d != nil {
 		return d.err
 	}
 	return nil
 }
 
-// damageAt returns the fenced range that holds offset, or nil.
-func (l *Log) damageAt(offset int64) *damage {
-	for i := range l.damages {
-		if d := &l.damages[i]; offset >= d.from.offset && offset < d.to.offset {
+// corruptRangeAt returns the fenced range that holds offset, or nil.
+func (l *Log) corruptRangeAt(offset int64) *corruptRange {
+	for i := range l.corruptRanges {
+		if d := &l.corruptRanges[i]; offset >= d.from.offset && offset < d.to.offset {
 			return d
 		}
 	}
@@ -132,7 +132,7 @@ func (l *Log) openToRead(j *job, f *segmentFile) error {
 		err = j.shard.files.open(j, f)
 	}
 	if errors.Is(err, fs.ErrNotExist) && !l.viewOf(f).overtaken() && f.named && len(j.shard.engine.mover.undecided(l.id)) == 0 {
-		return l.noteDamage(f, f.begin(), f.end(), errVanished)
+		return l.noteCorruptRange(f, f.begin(), f.end(), errVanished)
 	}
 	switch {
 	case err == nil:
@@ -191,22 +191,22 @@ func (l *Log) followChain(j *job, f *segmentFile, known *segment.Index, limit in
 	return c, err
 }
 
-// findDamage is called when what a read for offset found in f is not what should be there.
+// findCorruption is called when what a read for offset found in f is not what should be there.
 // It may not be the log's fault: an index that lies leads into the middle of a batch, and a bit
 // may have flipped on the way. So the segment is read from its begin, and
 // what its own chain of batches cannot confirm is fenced: up to the next mark that the index knows and
 // that holds what it should. nil: everything is as it should be now, and may be read again.
-func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
+func (l *Log) findCorruption(j *job, f *segmentFile, offset int64) error {
 	defer func(class scheduler.Class) { j.class = class }(j.class)
 	j.class = scheduler.Foreground // consumers and repairs may wait for the lock
 	v := l.viewOf(f)
 	l.jobs++ // no move while it waits for the lock
 	defer func() { l.jobs-- }()
-	if err := l.damageLock.lock(j); err != nil {
+	if err := l.corruptionLock.lock(j); err != nil {
 		return unlessOvertaken(err)
 	}
-	defer l.damageLock.unlock(j.shard)
-	if err := l.damagedAt(offset); err != nil {
+	defer l.corruptionLock.unlock(j.shard)
+	if err := l.corruptionAt(offset); err != nil {
 		return err
 	}
 	if !j.shard.owns(l) || v.overtaken() { // a truncation's own replay quarantines nothing either
@@ -215,7 +215,7 @@ func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
 	return unlessOvertaken(j.within(v, func() error { return l.quarantineFrom(j, f, offset) }))
 }
 
-// quarantineFrom is findDamage under its lock and view.
+// quarantineFrom is findCorruption under its lock and view.
 func (l *Log) quarantineFrom(j *job, f *segmentFile, offset int64) error {
 	limit, known := l.storedEnd(f), f.index
 	if known == nil {
@@ -234,19 +234,19 @@ func (l *Log) quarantineFrom(j *job, f *segmentFile, offset int64) error {
 	if err != nil {
 		return err
 	}
-	_ = l.noteDamage(f, from, to, c.reason)
-	l.findFurtherDamage(j, f, from.offset, offset)
-	return l.damagedAt(offset)
+	_ = l.noteCorruptRange(f, from, to, c.reason)
+	l.findFurtherCorruption(j, f, from.offset, offset)
+	return l.corruptionAt(offset)
 }
 
-// findFurtherDamage follows the batches of f from the end of the quarantined range at offset, and quarantines each further
+// findFurtherCorruption follows the batches of f from the end of the quarantined range at offset, and quarantines each further
 // corrupt one up to the offset last. REQUIRES: the job is within a view of f.
-func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset, last int64) {
+func (l *Log) findFurtherCorruption(j *job, f *segmentFile, offset, last int64) {
 	limit, index := l.storedEnd(f), f.index
 	if index == nil {
 		index = l.loadIndex(j, f)
 	}
-	for d := l.damageAt(offset); d != nil && d.file == f && d.to.position < limit && d.to.offset <= last; d = l.damageAt(offset) {
+	for d := l.corruptRangeAt(offset); d != nil && d.file == f && d.to.position < limit && d.to.offset <= last; d = l.corruptRangeAt(offset) {
 		var w walker
 		offset = d.to.offset
 		end, reason, err := w.walk(j, f, d.to.position, limit, func(batch record.Batch, _ int64) bool {
@@ -263,7 +263,7 @@ func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset, last int64) {
 		if err != nil {
 			return
 		}
-		_ = l.noteDamage(f, mark{position: end, offset: offset}, to, cmp.Or(reason, errMisplaced))
+		_ = l.noteCorruptRange(f, mark{position: end, offset: offset}, to, cmp.Or(reason, errMisplaced))
 	}
 }
 
