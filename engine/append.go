@@ -232,7 +232,7 @@ func (l *Log) rolls(batch record.Batch) bool {
 	if r.SegmentMillis = 0; r.Due() { // only a roll by age can wait
 		return true
 	}
-	l.active.mayRoll = l.active.mayRoll || l.shard.keeper.due.admit(l)
+	l.active.mayRoll = l.active.mayRoll || l.shard.checkpointer.due.admit(l)
 	return l.active.mayRoll
 }
 

@@ -108,8 +108,8 @@ func (e *Engine) begin(ctx context.Context) error {
 // begin takes the shard's share of what b has recovered, and starts its journal.
 func (s *shard) begin(j *job, b *boot) error {
 	s.surveys = b.surveys[s.slot]
-	s.keeper.begin(s, b.shares[s.slot], b.stored[s.slot].file)
-	s.keeper.dirty = b.stored[s.slot].more
+	s.checkpointer.begin(s, b.shares[s.slot], b.stored[s.slot].file)
+	s.checkpointer.dirty = b.stored[s.slot].more
 	s.reserve.begin(b.reserves[s.slot], b.stored[s.slot].bytes)
 	s.journal.startRun(b.store, b.runNow, b.sequence)
 	if err := s.journal.openRing(j); err != nil {
@@ -117,8 +117,8 @@ func (s *shard) begin(j *job, b *boot) error {
 	}
 	// Only a checkpoint can show that the journal was removed. Copies of other shards' entries must not outlive their logs.
 	if s.journal.enabled() || b.stored[s.slot].more {
-		if err := s.keeper.checkpointNow(j); isShortage(err) {
-			s.keeper.dirty = true
+		if err := s.checkpointer.checkpointNow(j); isShortage(err) {
+			s.checkpointer.dirty = true
 		} else if err != nil {
 			return fmt.Errorf("engine: write the recovery checkpoint: %w", err)
 		}

@@ -109,7 +109,7 @@ func (b *boot) run(j *job) error {
 		return err
 	}
 	for _, id := range b.deleted {
-		j.shard.keeper.remove(j.shard, id, 0)
+		j.shard.checkpointer.remove(j.shard, id, 0)
 	}
 	for _, g := range m.logs {
 		if g.failed != nil {

@@ -37,7 +37,7 @@ func TestStartupOnAFullDiskMakesNoNeedlessCopies(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.startAfter(d)
-			if kept := r.step.shards[0].keeper.loaded; len(kept) != len(last.Logs) || kept[0].Unproven != c.lostJournal {
+			if kept := r.step.shards[0].checkpointer.loaded; len(kept) != len(last.Logs) || kept[0].Unproven != c.lostJournal {
 				t.Errorf("%d of %d entries are kept, unproven disks %v", len(kept), len(last.Logs), r.step.UnprovenDisks())
 			}
 		})

@@ -109,7 +109,7 @@ func TestStartupOnAFullDiskUsesEveryReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.startAfter(d)
-	if kept := len(r.step.shards[0].keeper.loaded); kept != len(c.Logs) {
+	if kept := len(r.step.shards[0].checkpointer.loaded); kept != len(c.Logs) {
 		t.Errorf("%d of %d entries are kept", kept, len(c.Logs))
 	}
 }

@@ -60,7 +60,7 @@ func TestNumberOfShardsChanges(t *testing.T) {
 			r.close()
 		} else {
 			for _, s := range r.step.shards {
-				s.keeper.wantCheckpoint(s)
+				s.checkpointer.wantCheckpoint(s)
 			}
 			r.settle()
 			r.crashShards()
@@ -77,7 +77,7 @@ func TestNumberOfShardsChanges(t *testing.T) {
 // loadedOn returns the shard that has the log's entry of the last run's checkpoints.
 func loadedOn(s *Stepper, id LogID) (int, bool) {
 	for n, shard := range s.shards {
-		for _, entry := range shard.keeper.loaded {
+		for _, entry := range shard.checkpointer.loaded {
 			if entry.LogID == id {
 				return n, true
 			}
@@ -143,7 +143,7 @@ func TestStartThatEndsBetweenCheckpointsForgetsNothing(t *testing.T) {
 		r.close()
 		known := func() (n int) {
 			for _, s := range r.step.shards {
-				n += len(s.keeper.loaded)
+				n += len(s.checkpointer.loaded)
 			}
 			return n
 		}

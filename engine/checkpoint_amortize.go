@@ -21,7 +21,7 @@ func (l *Log) manifestCoversEpochs() bool {
 }
 
 // gatherDeletions waits for further deletions before the one at hand trims the journal, and lets that trim cover them.
-func (k *keeper) gatherDeletions(j *job, r *removal) error {
+func (k *checkpointer) gatherDeletions(j *job, r *removal) error {
 	s := j.shard
 	if !s.options.AmortizeCheckpoints || s.reserve.stored < amortizedFrom || s.journal.liveFrom >= r.sequence {
 		return nil

@@ -14,7 +14,7 @@ type checkpointRetry struct {
 func (r *checkpointRetry) expire(s *shard) {
 	if r.pause > 0 {
 		r.pause *= 2
-		s.keeper.wantCheckpoint(s)
+		s.checkpointer.wantCheckpoint(s)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestCloseEndsWithoutSpaceForAnEpochCheckpoint(t *testing.T) {
 	s := emptyCheckpointedScene(t, LogConfig{}, 1<<20).add(1000, 2, 4, 6)
 	s.failCheckpoints(syscall.ENOSPC)
 	shard := s.step.shards[0]
-	shard.keeper.wantCheckpoint(shard)
+	shard.checkpointer.wantCheckpoint(shard)
 	s.settle()
 	s.step.drive = func() error {
 		err := s.step.Turn()

@@ -160,7 +160,7 @@ func (p *cleanPass) awaitSpace() (waited bool, err error) {
 	s := p.job.shard
 	s.cleaner.starved = true
 	defer func() { s.cleaner.starved = false }()
-	for ; err == nil && s.keeper.freeing > 0; waited = true {
+	for ; err == nil && s.checkpointer.freeing > 0; waited = true {
 		err = p.sleep(cleanMemoryWait)
 	}
 	return waited, err

@@ -208,7 +208,7 @@ func (l *Log) mayNotClean() error {
 func (l *Log) rollOverdue() {
 	s := l.shard
 	overdue := l.next.position > 0 && s.nowMillis-l.active.CreatedMillis > l.config.uncompactedSpanMillis()
-	if overdue && l.retentionDue() && s.keeper.due.admit(l) {
+	if overdue && l.retentionDue() && s.checkpointer.due.admit(l) {
 		l.startRetention()
 	}
 }

@@ -23,8 +23,8 @@ func (s *shard) readClocks() {
 	}
 	nowMillis, mayExpire := s.options.Clock()
 	if s.expiryPaused && mayExpire && len(s.logs) > 0 && !s.closing {
-		s.keeper.halfway = false
-		s.timers.set(&s.keeper.retention, s.now, s.keeper.retainer) // corrects provisional stamps, and deletes what is overdue
+		s.checkpointer.halfway = false
+		s.timers.set(&s.checkpointer.retention, s.now, s.checkpointer.retainer) // corrects provisional stamps, and deletes what is overdue
 	}
 	s.nowMillis, s.expiryPaused = nowMillis, !mayExpire
 }

@@ -44,7 +44,7 @@ func (s *shard) close(j *job) error {
 	if err != nil {
 		return err
 	}
-	if err := j.until(func() bool { return !s.keeper.writing }); err != nil {
+	if err := j.until(func() bool { return !s.checkpointer.writing }); err != nil {
 		return err
 	}
 	if s.flushesLater && s.err == nil {
@@ -58,7 +58,7 @@ func (s *shard) close(j *job) error {
 	}
 	if s.err == nil {
 		s.journal.closed = true
-		err := s.keeper.checkpointNow(j)
+		err := s.checkpointer.checkpointNow(j)
 		if isShortage(err) {
 			s.logger.Warn("no space for the recovery checkpoint: the next startup will scan more", "shard", s.number, "error", err)
 			err = nil

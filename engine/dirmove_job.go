@@ -198,8 +198,8 @@ func (m *dirMove) enter(j *job, entry segment.CheckpointLog) error {
 		return errMoveCanceled
 	}
 	entry.Limit = noLimit
-	j.shard.keeper.put(entry)
-	return j.shard.keeper.checkpointNow(j)
+	j.shard.checkpointer.put(entry)
+	return j.shard.checkpointer.checkpointNow(j)
 }
 
 // startFlush has the log write what it has to its segments, and sets flushing until then.
@@ -222,7 +222,7 @@ func (m *dirMove) abort() {
 	}
 	m.aborted.Store(true)
 	m.target.shard.post(func(j *job) error { // not behind a stalled step, which the next move may overtake
-		j.shard.keeper.forget(m.log.id)
+		j.shard.checkpointer.forget(m.log.id)
 		return nil
 	})
 	m.begin(&m.target, func(j *job) error {

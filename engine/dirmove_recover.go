@@ -174,7 +174,7 @@ func (x leftover) forget() {
 	x.volume.placement.forget(x.name.LogID)
 	for _, s := range x.volume.shards {
 		s.post(func(*job) error {
-			s.keeper.forget(x.name.LogID)
+			s.checkpointer.forget(x.name.LogID)
 			return nil
 		})
 	}
@@ -198,7 +198,7 @@ func (s *shard) discard(j *job, path string, name segment.MoveName) error {
 			return err
 		}
 	}
-	s.keeper.queue(s, removal{
+	s.checkpointer.queue(s, removal{
 		path: path, id: name.LogID, whole: true, moved: true, after: s.now,
 		sequence: s.journal.sequence, checkpoints: s.counters.checkpoints.Load(),
 	})

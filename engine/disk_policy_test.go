@@ -107,7 +107,7 @@ func TestLargeFileIsFreedInStepsUnlessLinked(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer file.Close()
-		r.log.shard.keeper.removeFile(r.log, "expired", 3*removeStep, 0)
+		r.log.shard.checkpointer.removeFile(r.log, "expired", 3*removeStep, 0)
 		var sizes []int64
 		for range 4 {
 			r.pass(100 * time.Millisecond)

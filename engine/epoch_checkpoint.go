@@ -51,7 +51,7 @@ func (l *Log) storedEpochs() []segment.Epoch {
 
 // loadCheckpoint takes the log's checkpoint entry and its epoch history.
 func (r *recovery) loadCheckpoint() {
-	r.checkpoint, r.hasCheckpoint = r.log.shard.keeper.checkpointOf(r.log, r.manifest)
+	r.checkpoint, r.hasCheckpoint = r.log.shard.checkpointer.checkpointOf(r.log, r.manifest)
 	r.epochs, r.epochsComplete = r.checkpoint.EpochHistory(r.manifest)
 }
 
@@ -73,8 +73,8 @@ func (r *recovery) keepEpochHistory() {
 // older one. The remaining entries may then be older than the segments, because logs move between shards.
 func (m *journalReplay) dropOutdatedEpochs() {
 	if len(m.unreliableCheckpoints()) > 0 {
-		for i := range m.shard.keeper.loaded {
-			m.shard.keeper.loaded[i].Recent = nil
+		for i := range m.shard.checkpointer.loaded {
+			m.shard.checkpointer.loaded[i].Recent = nil
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (s *epochScene) leadUnder(epoch int32) {
 }
 
 func (r *rig) checkpointWithoutEpochs() {
-	if err := r.step.onLog(r.Context(), r.id, func(j *job, _ *Log) error { return j.shard.keeper.checkpointNow(j) }); err != nil {
+	if err := r.step.onLog(r.Context(), r.id, func(j *job, _ *Log) error { return j.shard.checkpointer.checkpointNow(j) }); err != nil {
 		r.Fatal(err)
 	}
 }

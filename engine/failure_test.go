@@ -400,7 +400,7 @@ func testLostDirectory(t *testing.T, shards int, end func(*rig)) {
 			t.Errorf("its removal: %v", err)
 		}
 		for _, s := range r.step.shards {
-			if _, known := s.keeper.find(id); known {
+			if _, known := s.checkpointer.find(id); known {
 				t.Error("it is remembered when nobody asks for it any more")
 			}
 		}

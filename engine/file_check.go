@@ -197,7 +197,7 @@ func (l *Log) filesChecked() {
 // checkShard checks the journal, the staging file and the checkpoint.
 func (c *fileCheck) checkShard(j *job) {
 	s := j.shard
-	checkpoint, stage := &s.keeper.file, &s.stage.file
+	checkpoint, stage := &s.checkpointer.file, &s.stage.file
 	files := []disk.FileStatus{{Path: segment.JournalName(s.slot)}, {Path: segment.StageName(s.slot)}, {Path: checkpoint.path()}}
 	journaled, mapped, version := s.journal.enabled(), stage.memory != nil, checkpoint.version
 	j.stat(files)
@@ -213,7 +213,7 @@ func (c *fileCheck) checkShard(j *job) {
 	}
 	if checkpoint.tampered(files[2], version) {
 		s.warnRewrite(checkpoint)
-		s.keeper.wantCheckpoint(s)
+		s.checkpointer.wantCheckpoint(s)
 	}
 }
 

@@ -113,5 +113,5 @@ func (s *shard) closeJournal(j *job) error {
 		return err
 	}
 	s.journal.closed = true
-	return s.keeper.checkpointNow(j)
+	return s.checkpointer.checkpointNow(j)
 }

@@ -129,8 +129,8 @@ func TestManifestAndCheckpointNeedNoSpace(t *testing.T) {
 		}
 		r.pass(time.Second)
 	}
-	if s := r.step.shards[0]; s.reserve.bytes < reserveBytesMin || s.keeper.failing {
-		t.Fatalf("%d bytes are in reserve; the checkpoint fails: %t", s.reserve.bytes, s.keeper.failing)
+	if s := r.step.shards[0]; s.reserve.bytes < reserveBytesMin || s.checkpointer.failing {
+		t.Fatalf("%d bytes are in reserve; the checkpoint fails: %t", s.reserve.bytes, s.checkpointer.failing)
 	}
 	if after := r.step.Metrics().Checkpoints; after < before+10 {
 		t.Fatalf("%d checkpoints, %d before the disk was full", after, before)
@@ -203,7 +203,7 @@ func TestSpareOfAFailedExchangeIsLeftAlone(t *testing.T) {
 	failed := d.AddFault(crash.Fault{Kind: disk.SyncDirectory, Path: ".", Times: 1, Err: syscall.EIO})
 	r.fill(1, 1000)
 	r.pass(6 * time.Second)
-	if failed.Fired() != 1 || !r.step.shards[0].keeper.file.doubted {
+	if failed.Fired() != 1 || !r.step.shards[0].checkpointer.file.doubted {
 		t.Fatal("the sync behind a checkpoint did not fail")
 	}
 	// A sync that lost something succeeds when it is tried again. The power goes at any moment

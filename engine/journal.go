@@ -124,7 +124,7 @@ type commitJournal struct {
 
 	closed bool // no frame follows
 
-	pace pacer
+	pace writeBack
 	trim trimmer
 }
 
@@ -414,7 +414,7 @@ func (l *Log) entryDurable(e *framed) {
 		l.tail.cleaned(l)
 	}
 	l.advance()
-	l.shard.keeper.dirty = true
+	l.shard.checkpointer.dirty = true
 	if len(l.flushWaiters) > 0 {
 		l.wakeFlushWaiters()
 	}

@@ -59,7 +59,7 @@ type place struct {
 // The checkpoints that say so are the caller's, and removeSpills comes after them.
 func (m *journalReplay) run(j *job) error {
 	m.byID = make(map[LogID]*logReplay)
-	m.shard.keeper.setLoaded(m.boot.merged)
+	m.shard.checkpointer.setLoaded(m.boot.merged)
 	if err := m.readSpills(j); err != nil {
 		return explainUnreadable(err)
 	}
@@ -241,7 +241,7 @@ func (m *journalReplay) condemnNew() {
 	}
 	var suspects []LogID
 	for _, id := range m.boot.logs {
-		_, known := m.shard.keeper.find(id)
+		_, known := m.shard.checkpointer.find(id)
 		if g := m.byID[id]; !known && (g == nil || g.last.ring == nil) {
 			suspects = append(suspects, id)
 		}
@@ -272,7 +272,7 @@ func (m *journalReplay) accuse(r *ring, damage journal.Range, suspects []LogID) 
 
 // finish makes what was merged durable, by one flush for all.
 func (m *journalReplay) finish(j *job) error {
-	k := &m.shard.keeper
+	k := &m.shard.checkpointer
 	wrote := false
 	for _, g := range m.logs {
 		wrote = wrote || g.out.wrote

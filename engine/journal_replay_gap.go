@@ -101,7 +101,7 @@ func (m *journalReplay) takeCorrupt(rescued, headerless []journal.Frame) {
 // An unknown log id may also be corrupt, but only if no later lap has overwritten the start of the frame.
 func (m *journalReplay) takeHeaderless(f *journal.Frame) {
 	_, _, startIntact := f.At(0)
-	k := &m.shard.keeper
+	k := &m.shard.checkpointer
 	for n := range f.Len() {
 		e, _, _ := f.At(n)
 		if i, known := k.find(e.LogID); known && (e.Gen < k.loaded[i].Gen || e.Gen == k.loaded[i].Gen && e.LastOffset < k.loaded[i].Durable) {

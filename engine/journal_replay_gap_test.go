@@ -189,7 +189,7 @@ func TestRemainsOfALostOrDeletedLogAreNotKept(t *testing.T) {
 		"not checkpointed": {logs: []segment.CheckpointLog{{LogID: numbered(0), Gen: 1, Durable: 1}}, kept: true},
 	} {
 		m := journalReplay{shard: new(shard), boot: new(boot), byID: map[LogID]*logReplay{}}
-		m.shard.keeper.setLoaded(c.logs)
+		m.shard.checkpointer.setLoaded(c.logs)
 		m.takeCorrupt(nil, []journal.Frame{remains[0].Clone()})
 		if kept := len(m.logs) > 0 && len(m.logs[0].tail.doubtful) > 0; kept != c.kept || len(m.unassigned) > 0 {
 			t.Errorf("%s: kept %t, %d entries without a log", name, kept, len(m.unassigned))

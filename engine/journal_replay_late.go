@@ -15,7 +15,7 @@ import (
 // canWait says whether a log that could not be merged may be merged later. What ends the start is the engine's end, a format of the
 // future, and a log of which the journal is damaged and no checkpoint can keep note of that.
 func (m *journalReplay) canWait(g *logReplay) bool {
-	_, known := m.shard.keeper.find(g.id)
+	_, known := m.shard.checkpointer.find(g.id)
 	return !isClosed(g.failed) && !errors.Is(g.failed, ErrNewerFormat) && (known || !g.suspect())
 }
 
@@ -56,7 +56,7 @@ func (s *shard) replayJournalLate(j *job, id LogID) error {
 	if err := m.finish(j); err != nil {
 		return err
 	}
-	if err := s.keeper.checkpointNow(j); err != nil {
+	if err := s.checkpointer.checkpointNow(j); err != nil {
 		return err
 	}
 	if err := m.removeSpills(j); err != nil {

@@ -91,7 +91,7 @@ func (g *logReplay) run(j *job, s *shard) error {
 }
 
 // entryOf returns the loaded entry of a log, or an empty one.
-func (k *keeper) entryOf(id LogID) segment.CheckpointLog {
+func (k *checkpointer) entryOf(id LogID) segment.CheckpointLog {
 	if i, ok := k.find(id); ok {
 		return k.loaded[i]
 	}
@@ -102,7 +102,7 @@ func (k *keeper) entryOf(id LogID) segment.CheckpointLog {
 // segments lack.
 func (g *logReplay) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	l.gen, l.start, l.side.epochsSaved = manifest.Gen, manifest.Start, slices.Clone(manifest.Epochs)
-	l.memory = logMemory{corruptRanges: manifest.Damages, scrubbedMillis: manifest.ScrubbedMillis} // dropping a segment writes it again
+	l.memory = storedHealth{corruptRanges: manifest.Damages, scrubbedMillis: manifest.ScrubbedMillis} // dropping a segment writes it again
 	r := recovery{log: l, manifest: manifest, logReplay: g}
 	if err := r.takeFiles(j); err != nil {
 		return err

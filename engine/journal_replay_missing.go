@@ -23,7 +23,7 @@ func (m *journalReplay) markDeleted() {
 
 // missing handles a log without log.meta. It returns nil if the log may be forgotten.
 func (g *logReplay) missing(s *shard) error {
-	_, known := s.keeper.find(g.id)
+	_, known := s.checkpointer.find(g.id)
 	if g.deleted || !known && !g.spilled && len(g.entries) == 0 && !g.suspect() {
 		g.gone = true
 		return nil
@@ -33,8 +33,8 @@ func (g *logReplay) missing(s *shard) error {
 
 // postpone returns cause, after which the log's entries are spilled until its manifest is restored or rebuilt.
 func (g *logReplay) postpone(s *shard, cause error) error {
-	if _, known := s.keeper.find(g.id); !known && g.suspect() {
-		s.keeper.put(segment.CheckpointLog{LogID: g.id, Limit: noLimit}) // to be marked unproven
+	if _, known := s.checkpointer.find(g.id); !known && g.suspect() {
+		s.checkpointer.put(segment.CheckpointLog{LogID: g.id, Limit: noLimit}) // to be marked unproven
 	}
 	return cause
 }

@@ -379,7 +379,7 @@ func TestLogThatIsBeingDeletedComesBackWhole(t *testing.T) {
 		if err := r.step.Delete(context.Background(), r.id); err == nil {
 			t.Fatal("it was deleted")
 		}
-		r.step.shards[0].keeper.dirty = true
+		r.step.shards[0].checkpointer.dirty = true
 		r.pass(10 * time.Second)
 		r.again(d, 1)
 		if got := r.log.Frontiers().Next; got != want || r.log.failed != nil {

@@ -62,7 +62,7 @@ type Log struct {
 	corruptRangesCounted int64          // of them in counters.corruptRanges
 	corruptionLock       jobLock        // held by the job that looks for them
 	repair               logRepair
-	memory               logMemory
+	memory               storedHealth
 	fileCheck            logFileCheck
 	assumedStart         int64       // the offset of its start marker, or 0
 	scrubbed             uint64      // the pass of its shard's scrubber that has looked at it
@@ -345,7 +345,7 @@ func (l *Log) raiseHighWatermark(offset int64) {
 		return
 	}
 	l.highWatermark = offset
-	l.shard.keeper.dirty = l.shard.keeper.dirty || l.replication.enabled
+	l.shard.checkpointer.dirty = l.shard.checkpointer.dirty || l.replication.enabled
 	l.publish()
 	l.shard.reads.wake(l)
 }

@@ -62,7 +62,7 @@ func TestFirstAppendsDoNotFloodTheDisk(t *testing.T) {
 }
 
 func TestForgettingALogDoesNotRebuildTheIndex(t *testing.T) {
-	var k keeper
+	var k checkpointer
 	k.setLoaded(nil)
 	for i := range byte(200) {
 		k.put(segment.CheckpointLog{LogID: LogID{i}, Durable: int64(i)})
@@ -102,11 +102,11 @@ func TestRemovalsComeInTheOrderOfTheirTime(t *testing.T) {
 func TestRemovalQueuedAsThePauseEnds(t *testing.T) {
 	r, _ := crashRig(t, LogConfig{}, nil)
 	s := r.step.shards[0]
-	s.keeper.removeFile(r.log, "first", 0, removeLook)
+	s.checkpointer.removeFile(r.log, "first", 0, removeLook)
 	r.settle()
-	s.start("queue", func(*job) { s.keeper.removeFile(r.log, "second", 0, 0) })
+	s.start("queue", func(*job) { s.checkpointer.removeFile(r.log, "second", 0, 0) })
 	r.now += removeLook
-	if r.pass(time.Second); s.keeper.freeing != 0 {
-		t.Errorf("%d files are not removed", s.keeper.freeing)
+	if r.pass(time.Second); s.checkpointer.freeing != 0 {
+		t.Errorf("%d files are not removed", s.checkpointer.freeing)
 	}
 }

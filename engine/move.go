@@ -72,9 +72,9 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 		if err := j.awaitArrival(id); err != nil {
 			return err
 		}
-		to.keeper.wantCheckpoint(to)
-		err := j.until(func() bool { return !to.keeper.writing })
-		saved = err == nil && to.err == nil && !to.keeper.failing
+		to.checkpointer.wantCheckpoint(to)
+		err := j.until(func() bool { return !to.checkpointer.writing })
+		saved = err == nil && to.err == nil && !to.checkpointer.failing
 		return err
 	})
 	if err != nil || !saved {
@@ -82,9 +82,9 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 	}
 	return e.call(ctx, from, func(*job) error {
 		if _, back := from.names[id]; !back {
-			from.keeper.forget(id)
+			from.checkpointer.forget(id)
 			if e.epochCheckpoints.Load() { // see segment.MergeCheckpoints
-				from.keeper.wantCheckpoint(from)
+				from.checkpointer.wantCheckpoint(from)
 			}
 		}
 		return nil
@@ -114,8 +114,8 @@ func (e *Engine) announce(ctx context.Context, l *Log, to *shard) error {
 		if _, here := to.names[l.id]; here {
 			return nil
 		}
-		to.keeper.put(entry)
-		return to.keeper.checkpointNow(j)
+		to.checkpointer.put(entry)
+		return to.checkpointer.checkpointNow(j)
 	})
 }
 
@@ -206,7 +206,7 @@ func (l *Log) atRest() bool {
 	s := l.shard
 	return l.usable() == nil && l.flushedAll() &&
 		l.writes.count == 0 && !l.writes.queued && !l.lazy.listed && !l.isChanged && !l.replication.listed &&
-		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.keeper.lock.held &&
+		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.checkpointer.lock.held &&
 		l.inFlight == 0 && !l.inWriteQueue()
 }
 
@@ -272,8 +272,8 @@ func (s *shard) sendAway(m *moving) error {
 func (s *shard) letGo(l *Log) {
 	entry, f := l.checkpointEntry()
 	entry.Limit = max(entry.Limit, f.limit) // what this shard has allowed, the next one may use
-	s.keeper.put(entry)
-	s.keeper.dirty = true
+	s.checkpointer.put(entry)
+	s.checkpointer.dirty = true
 	delete(s.names, l.id)
 	s.logs = without(s.logs, l)
 	if i := slices.Index(s.journal.trim.logs, l); i >= 0 {
@@ -355,7 +355,7 @@ func (s *shard) adopt(m *moving) {
 	if len(m.block) > 0 {
 		l.keepBlock(m.block)
 	}
-	s.keeper.dirty = true
+	s.checkpointer.dirty = true
 	s.tail.missesUntil(s.now) // its tail stayed behind
 	l.takeRole()
 	if l.config.Compact {

@@ -106,7 +106,7 @@ func (l *Log) opened(replicated bool) {
 	if r := &l.replication; replicated {
 		r.enabled, r.role = true, Role{Kind: RoleFollower, Epoch: -1}
 		opened.Role = &r.role
-		if last := l.shard.keeper.entryOf(l.id); last.Gen == l.gen {
+		if last := l.shard.checkpointer.entryOf(l.id); last.Gen == l.gen {
 			l.highWatermark = max(l.start, min(last.HighWatermark, l.durable))
 		}
 		defer l.publishState()
@@ -177,7 +177,7 @@ func (l *Log) mayCreate(j *job, create bool) error {
 // missed says that a log without files had records, as far as the checkpoint knows: whoever asks for it to be created may have asked
 // before, and has used it since.
 func (l *Log) missed() error {
-	k := &l.shard.keeper
+	k := &l.shard.checkpointer
 	switch i, known := k.find(l.id); {
 	case known && k.loaded[i].Durable > 0:
 		return fmt.Errorf("%w: it had records below offset %d, and its files are gone", ErrUnknownLog, k.loaded[i].Durable)
@@ -195,7 +195,7 @@ func (l *Log) create(j *job) error {
 	if err := j.simple(disk.MakeDirectory, l.directory); err != nil {
 		return err
 	}
-	if err := l.shard.keeper.root.sync(j); err != nil {
+	if err := l.shard.checkpointer.root.sync(j); err != nil {
 		return err
 	}
 	f, err := l.createSegment(j, 0)

@@ -130,8 +130,8 @@ func (r *overtakeRig) recheck() {
 func (r *overtakeRig) rewriteTrimmed() {
 	l, s := r.log, r.log.shard
 	l.config.FreeTrimmed, s.relief.shortUntil = true, s.now+time.Hour
-	s.keeper.rewrites.add(l)
-	r.await(func() bool { return !s.keeper.rewrites.running })
+	s.checkpointer.rewrites.add(l)
+	r.await(func() bool { return !s.checkpointer.rewrites.running })
 }
 
 // giveUpResponse begins a response whose memory is then taken away.

@@ -18,7 +18,7 @@ import (
 //	name      ──▶ content          name      ──▶ next content
 //	name.new  ──▶ spare       ─▶   name.new  ──▶ content, spare from now on
 //
-// It belongs to whoever holds the lock of the file: metaLock, or keeper.lock.
+// It belongs to whoever holds the lock of the file: metaLock, or checkpointer.lock.
 type pair struct {
 	directory, name string
 	there           bool  // the file is

@@ -60,8 +60,8 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 		return err
 	}
 	// The old entry goes first. A truncation that left no other trace would make its position and limit wrong.
-	s.keeper.put(entry)
-	if err := s.keeper.checkpointNow(j); err != nil {
+	s.checkpointer.put(entry)
+	if err := s.checkpointer.checkpointNow(j); err != nil {
 		return err
 	}
 	s.openedBefore[l.id] = true // if the directory's fsync fails, opening repeats it
@@ -107,8 +107,8 @@ func (l *Log) gatherRebuildInput(j *job, entries []disk.Entry) (in rebuildInput,
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrCorrupt) {
 		return in, err
 	}
-	if i, ok := l.shard.keeper.find(l.id); ok {
-		in.checkpoint = new(l.shard.keeper.loaded[i])
+	if i, ok := l.shard.checkpointer.find(l.id); ok {
+		in.checkpoint = new(l.shard.checkpointer.loaded[i])
 	}
 	spilled, err := l.shard.readSpill(j, l.id)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -25,7 +25,7 @@ import (
 // Nothing of it depends on how often it was begun before.
 func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	l.gen, l.start, l.side.epochsSaved = m.Gen, m.Start, slices.Clone(m.Epochs)
-	l.memory = logMemory{corruptRanges: m.Damages, scrubbedMillis: m.ScrubbedMillis}
+	l.memory = storedHealth{corruptRanges: m.Damages, scrubbedMillis: m.ScrubbedMillis}
 	r := recovery{log: l, manifest: m, entries: entries}
 	if err := r.takeFiles(j); err != nil {
 		return err
@@ -373,7 +373,7 @@ func (r *recovery) replayJournalInto(j *job, f *segmentFile, position, upTo int6
 			return position, err
 		}
 		if extended == position {
-			if bridged, err := r.bridge(j, f); err != nil || !bridged {
+			if resynced, err := r.resync(j, f); err != nil || !resynced {
 				return position, err
 			}
 			extended = f.index.Position

@@ -22,7 +22,7 @@ func (r *recovery) toleratesAbsent() bool {
 		return false
 	}
 	first, last := m.Segments[0].BaseOffset, m.Segments[len(m.Segments)-1].BaseOffset
-	checkpoint, known := r.log.shard.keeper.checkpointOf(r.log, m)
+	checkpoint, known := r.log.shard.checkpointer.checkpointOf(r.log, m)
 	if known && checkpoint.Segment > last {
 		return false
 	}

@@ -104,7 +104,7 @@ func (r *relief) expire(s *shard) {
 	}
 	if s.now >= r.roundAt && s.now < r.recentUntil {
 		r.roundAt = s.now + reliefInterval
-		s.keeper.wakeRemovals(s)
+		s.checkpointer.wakeRemovals(s)
 		s.releaseSpares()
 		s.sweepReserved()
 		for _, l := range s.logs {
@@ -168,7 +168,7 @@ func (l *Log) releaseSpares() {
 			if err = j.shard.files.close(j, f); err != nil {
 				break
 			}
-			j.shard.keeper.removeFile(l, f.path(), f.prepared, 0)
+			j.shard.checkpointer.removeFile(l, f.path(), f.prepared, 0)
 		}
 		l.jobs--
 		l.metaEnded("removing a spare segment", err)

@@ -243,11 +243,11 @@ func TestDirectoryProvesTheLaterOfTwoDeletions(t *testing.T) {
 	r.passSlowly(time.Second)
 	r.openLogs(1)
 	r.must(r.step.Delete(t.Context(), r.large.id))
-	if r.passSlowly(time.Second); len(s.keeper.emptied) != 2 {
-		t.Fatalf("%d deletions wait for a checkpoint", len(s.keeper.emptied))
+	if r.passSlowly(time.Second); len(s.checkpointer.emptied) != 2 {
+		t.Fatalf("%d deletions wait for a checkpoint", len(s.checkpointer.emptied))
 	}
-	s.keeper.emptied[1].checkpoints += 3 // as if it came later
-	needed := s.keeper.emptied[1].checkpoints + 2
+	s.checkpointer.emptied[1].checkpoints += 3 // as if it came later
+	needed := s.checkpointer.emptied[1].checkpoints + 2
 	r.disk.ClearFaults()
 	for r.now += 2 * removeLook; r.has(deletedSuffix); r.now += time.Millisecond {
 		r.must(r.step.Turn())

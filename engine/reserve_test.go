@@ -85,8 +85,8 @@ func TestReserveIsGivenAndComesBack(t *testing.T) {
 	if full.Fired() != 1 {
 		t.Fatal("no checkpoint was written")
 	}
-	if s := r.step.shards[0]; s.keeper.failing || s.reserve.bytes != 0 || s.keeper.dirty {
-		t.Fatalf("the checkpoint failed: %v; %d bytes are in reserve", s.keeper.failing, s.reserve.bytes)
+	if s := r.step.shards[0]; s.checkpointer.failing || s.reserve.bytes != 0 || s.checkpointer.dirty {
+		t.Fatalf("the checkpoint failed: %v; %d bytes are in reserve", s.checkpointer.failing, s.reserve.bytes)
 	}
 	all := r.fillDisk() // to the end of what is prepared
 	if len(all) == 0 {

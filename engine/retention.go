@@ -91,7 +91,7 @@ func (l *Log) followClock() {
 		}
 	}
 	if wrong {
-		l.shard.keeper.dirty = true
+		l.shard.checkpointer.dirty = true
 		l.remember()
 	}
 }
@@ -113,7 +113,7 @@ func (l *Log) runRetention(j *job) error {
 		n := l.retainPlan().Count(l.complete())
 		if n == 0 {
 			if !l.trimmed.queued && l.rewriteDue() {
-				l.shard.keeper.rewrites.add(l)
+				l.shard.checkpointer.rewrites.add(l)
 			}
 			return short
 		}
@@ -221,7 +221,7 @@ func (l *Log) recycleAll(gone []*segmentFile) {
 	l.jobs++
 	l.recycling++
 	l.shard.indexes.release(gone)
-	l.shard.keeper.freeing++
+	l.shard.checkpointer.freeing++
 	l.shard.startWork(stages.Deletion, "recycle "+l.label, func(j *job) {
 		var err error
 		for _, f := range gone {
@@ -231,7 +231,7 @@ func (l *Log) recycleAll(gone []*segmentFile) {
 		}
 		l.jobs--
 		l.recycling--
-		j.shard.keeper.freeing--
+		j.shard.checkpointer.freeing--
 		l.metaEnded("recycling a segment", err)
 	})
 }
@@ -285,7 +285,7 @@ func (l *Log) recycle(j *job, f *segmentFile) error {
 		l.spares = append(l.spares, spare)
 		l.shard.releaseSpares()
 	default:
-		l.shard.keeper.removeFile(l, spare.path(), f.prepared, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)
+		l.shard.checkpointer.removeFile(l, spare.path(), f.prepared, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)
 	}
 	return nil
 }
@@ -410,7 +410,7 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 	defer func() { s.leaving = without(s.leaving, l) }()
 	if l.quarantine == nil {
 		entry, _ := l.checkpointEntry()
-		s.keeper.put(entry)
+		s.checkpointer.put(entry)
 	}
 	if err := s.detachLog(j, l); err != nil {
 		return err
@@ -423,8 +423,8 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	s.volume.ends.Delete(id)
 	err := s.reserve.use(j, func() error { return j.rename(id.String(), id.String()+deletedSuffix) }) // the longer name may need a block
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, lost := s.keeper.find(id); lost {
-			s.keeper.forget(id)
+		if _, lost := s.checkpointer.find(id); lost {
+			s.checkpointer.forget(id)
 			s.volume.placement.forget(id)
 		}
 		if err := s.discardSpill(j, id); err != nil {
@@ -436,16 +436,16 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if err := s.keeper.root.sync(j); err != nil {
+	if err := s.checkpointer.root.sync(j); err != nil {
 		return err
 	}
 	delete(s.surveys, id)
 	delete(s.openedBefore, id)
 	delete(s.unrebuildable, id)
 	s.engine.registry.dropUnknown(id)
-	s.keeper.forget(id)
+	s.checkpointer.forget(id)
 	s.volume.placement.forget(id)
-	s.keeper.remove(s, id, delay)
+	s.checkpointer.remove(s, id, delay)
 	if err := s.discardSpill(j, id); err != nil {
 		return err
 	}

@@ -150,7 +150,7 @@ func TestFirstAppendAfterACleanStartDoesNotWaitForTheClock(t *testing.T) {
 	r.close()
 	r.on(d.Kill(1))
 	r.start()
-	r.step.shards[0].keeper.wantCheckpoint(r.step.shards[0])
+	r.step.shards[0].checkpointer.wantCheckpoint(r.step.shards[0])
 	for range 3 { // it is being written when the log opens
 		if err := r.step.Turn(); err != nil {
 			t.Fatal(err)

@@ -105,29 +105,29 @@ type shardRun struct {
 	zeros      []byte   // what prewrite writes
 	scratch    scratch
 
-	tail      tailCache
-	commit    commit
-	journal   commitJournal
-	stage     stage
-	queue     writeQueue
-	transfers transferQueue
-	reads     readers
-	files     fileCache
-	indexes   indexCache
-	keeper    keeper
-	cleaner   cleaner
-	reserve   reserve
-	space     watermark
-	budget    spaceBudget
-	relief    relief
-	scrubber  scrubber
-	fileCheck fileCheck
-	device    deviceWatch
-	short     error             // the lack of space for which the checkpoint, and with it the journal's trim, waits; nil for none
-	arrivals  map[LogID]*moving // logs that are on their way here
-	fullSaid  time.Duration     // when it may be said again that there is no space
-	opening   map[LogID]bool    // being opened, created or deleted by a job
-	loads     replicaLoads
+	tail         tailCache
+	commit       commit
+	journal      commitJournal
+	stage        stage
+	queue        writeQueue
+	transfers    transferQueue
+	reads        readers
+	files        fileCache
+	indexes      indexCache
+	checkpointer checkpointer
+	cleaner      cleaner
+	reserve      reserve
+	space        watermark
+	budget       spaceBudget
+	relief       relief
+	scrubber     scrubber
+	fileCheck    fileCheck
+	device       deviceWatch
+	short        error             // the lack of space for which the checkpoint, and with it the journal's trim, waits; nil for none
+	arrivals     map[LogID]*moving // logs that are on their way here
+	fullSaid     time.Duration     // when it may be said again that there is no space
+	opening      map[LogID]bool    // being opened, created or deleted by a job
+	loads        replicaLoads
 
 	surveys       map[LogID]*survey // of logs that the start has merged and nobody has opened yet
 	unrebuildable map[LogID]error   // why their manifests cannot be rebuilt

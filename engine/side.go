@@ -76,8 +76,8 @@ func (l *Log) metaEnded(what string, err error) {
 	switch {
 	case err == nil || isClosed(err) || l.usable() != nil:
 	case isShortage(err):
-		if s := l.shard; s.now >= s.keeper.warnAt { // every log of a full disk retries each second
-			s.keeper.warnAt = s.now + noSpaceRepeat
+		if s := l.shard; s.now >= s.checkpointer.warnAt { // every log of a full disk retries each second
+			s.checkpointer.warnAt = s.now + noSpaceRepeat
 			s.logger.Warn("no space or no file descriptor: "+what+" waits", "log", l.label, "error", err)
 		}
 		if isFull(err) {
@@ -92,7 +92,7 @@ func (l *Log) metaEnded(what string, err error) {
 // flushMoved is called when more of the log is durable: segments may be sealed,
 // side state saved, and jobs that wait for it go on.
 func (l *Log) flushMoved() {
-	l.shard.keeper.dirty = true
+	l.shard.checkpointer.dirty = true
 	l.wakeFlushWaiters()
 	if l.opening() {
 		// Recovery writes manifests too, and has neither flushed what it accepted

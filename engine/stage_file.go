@@ -229,6 +229,6 @@ func (m *journalReplay) takeStaged(j *job, shard int) error {
 
 // mayExist is false for a log whose deletion is complete. Its entries can outlive it in a staging file.
 func (m *journalReplay) mayExist(id LogID) bool {
-	_, known := m.shard.keeper.find(id)
+	_, known := m.shard.checkpointer.find(id)
 	return known || m.byID[id] != nil || slices.Contains(m.boot.logs, id)
 }

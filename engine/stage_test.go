@@ -383,7 +383,7 @@ func TestStagedBatchesAfterACorruptSpillAreKept(t *testing.T) {
 func (r *rig) spillJournalEntries() {
 	err := r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.journal.spill(j, l) })
 	if err == nil {
-		err = r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.keeper.checkpointNow(j) })
+		err = r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.checkpointer.checkpointNow(j) })
 	}
 	if err != nil {
 		r.Fatal(err)

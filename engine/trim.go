@@ -93,7 +93,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	began := s.now
 	if s.short != nil {
 		// What is written back may wait for the checkpoint that found no space.
-		if err := s.keeper.checkpointNow(j); err != nil {
+		if err := s.checkpointer.checkpointNow(j); err != nil {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	} else if err := s.syncEverything(j); err != nil {
 		return err
 	}
-	if err := s.keeper.checkpointNow(j); err != nil {
+	if err := s.checkpointer.checkpointNow(j); err != nil {
 		return err
 	}
 	s.counters.trims.Add(1)

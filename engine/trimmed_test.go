@@ -141,7 +141,7 @@ func TestChangesOfOneLogShareCheckpoints(t *testing.T) {
 	for i := range 1000 { // closed logs are listed too
 		entry, _ := r.log.checkpointEntry()
 		entry.LogID = LogID{2, byte(i), byte(i >> 8)}
-		s.keeper.put(entry)
+		s.checkpointer.put(entry)
 	}
 	want := r.fill(1, 100)
 	first, firstID := r.log, r.id
@@ -208,16 +208,16 @@ func TestCreationsShareTheFsyncOfTheRoot(t *testing.T) {
 	r, d := crashRig(t, LogConfig{}, nil)
 	s, broken := r.step.shards[0], errors.New("broken")
 	d.AddFault(crash.Fault{Kind: disk.SyncDirectory, Path: ".", Nth: 2, Err: broken})
-	before, failures := s.keeper.root.started, 0
+	before, failures := s.checkpointer.root.started, 0
 	for range 10 {
 		s.start("sync", func(j *job) {
-			if errors.Is(s.keeper.root.sync(j), broken) {
+			if errors.Is(s.checkpointer.root.sync(j), broken) {
 				failures++
 			}
 		})
 	}
 	r.settle()
-	if syncs := s.keeper.root.started - before; syncs != 2 || failures != 9 {
+	if syncs := s.checkpointer.root.started - before; syncs != 2 || failures != 9 {
 		t.Errorf("%d fsyncs, of which the second has failed %d callers", syncs, failures)
 	}
 }

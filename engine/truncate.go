@@ -267,7 +267,7 @@ func (l *Log) truncateFiles(j *job) error {
 	if err := l.syncDirectory(j); err != nil {
 		return err
 	}
-	l.shard.keeper.dirty = true
+	l.shard.checkpointer.dirty = true
 	l.side.bytes, l.side.saved = 0, mark{}
 	if l.opening() {
 		return nil // recovery loads the tail

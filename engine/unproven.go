@@ -91,7 +91,7 @@ func (r *recovery) clearUnproven(j *job) error {
 	if !r.hasCheckpoint || !r.checkpoint.Unproven {
 		return nil
 	}
-	k := &r.log.shard.keeper
+	k := &r.log.shard.checkpointer
 	cleared := r.checkpoint
 	cleared.Unproven = false
 	k.put(cleared)

@@ -26,7 +26,7 @@ func (m *journalReplay) condemnZeroed() {
 		return
 	}
 	crashed := slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.content.NeedsJournal() })
-	k := &m.shard.keeper
+	k := &m.shard.checkpointer
 	for _, id := range m.boot.logs {
 		if i, known := k.find(id); crashed || !known || !forbidsWrites(&k.loaded[i]) {
 			m.of(id).problem = &segment.CorruptError{File: id.String(), Reason: "blocks that ringlog disk repair gave up may have held the log's last batches"}

@@ -242,8 +242,8 @@ func (s *shard) failDisk(cause error) {
 
 // probeDisk tells a failed log from a failed disk by writing a checkpoint, whose failure takes the disk offline.
 func (s *shard) probeDisk() {
-	if started := s.keeper.file.name != ""; s.engine.several() && started && !s.closing {
-		s.keeper.wantCheckpoint(s)
+	if started := s.checkpointer.file.name != ""; s.engine.several() && started && !s.closing {
+		s.checkpointer.wantCheckpoint(s)
 	}
 }
 

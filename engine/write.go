@@ -148,7 +148,7 @@ func (l *Log) submitWrites() {
 		}
 		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit.on() || w.unrecorded && l.entries.count == 0 || l.awaitsEpochCheckpoint() {
 			w.limited = true
-			l.shard.keeper.wantCheckpoint(l.shard)
+			l.shard.checkpointer.wantCheckpoint(l.shard)
 			return
 		}
 		if endsWrite := tailBlock && w.open != nil; granted <= 0 && !endsWrite {

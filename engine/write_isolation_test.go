@@ -96,7 +96,7 @@ func TestLightLogUsesTheEndOfAFullJournal(t *testing.T) {
 	load := writeLoad{logs: 4, batchBytes: 4000, rate: 10_000, lightRate: 100, memory: 96 << 20}
 	r := newWriteRig(t, jitteryVolume, load)
 	s := r.step.shards[0]
-	s.journal.trim.notUntil, s.keeper.lock.held = time.Hour, true // no trim or checkpoint frees the ring
+	s.journal.trim.notUntil, s.checkpointer.lock.held = time.Hour, true // no trim or checkpoint frees the ring
 	for end := r.now + 5*time.Second; !s.journal.full() && r.now < end; {
 		r.run(load, 20*time.Millisecond)
 	}

@@ -61,7 +61,7 @@ func (l *Log) openForWrite(j *job, f *segmentFile) error {
 		if !isShortage(err) || l.usable() != nil || s.closing && s.since(s.closingAt) >= closingOpenTimeout {
 			if l.writes.unopened != nil {
 				l.writes.unopened = nil
-				s.keeper.wantCheckpoint(s) // ends s.short
+				s.checkpointer.wantCheckpoint(s) // ends s.short
 			}
 			return cmp.Or(err, l.failed)
 		}

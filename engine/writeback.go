@@ -21,15 +21,15 @@ const (
 type logBack struct {
 	allowed allowance
 	due     int64 // offset up to which its bytes must reach the segments
-	queued  bool  // in pacer.queue
-	listed  bool  // in pacer.due
-	waiting bool  // in pacer.waiting
+	queued  bool  // in writeBack.queue
+	listed  bool  // in writeBack.due
+	waiting bool  // in writeBack.waiting
 }
 
-// pacer writes to the segments what the journal has made durable, in large pieces
+// writeBack writes to the segments what the journal has made durable, in large pieces
 // and no faster than needed: a flush is of the whole device, so whatever else the
 // device has to do makes commits slower (rule 14).
-type pacer struct {
+type writeBack struct {
 	queue   []*Log // have journaled bytes to write back; oldest first
 	due     []*Log // those that a trim waits for
 	waiting []*Log // may write, and found the allowance used up
@@ -56,10 +56,10 @@ type pacer struct {
 const rateWindow = 50 * time.Millisecond
 
 // expire only makes the shard turn.
-func (p *pacer) expire(*shard) {}
+func (p *writeBack) expire(*shard) {}
 
 // add queues a log that has got an entry.
-func (p *pacer) add(l *Log) {
+func (p *writeBack) add(l *Log) {
 	if !l.back.queued {
 		l.back.queued = true
 		p.queue = append(p.queue, l)
@@ -68,7 +68,7 @@ func (p *pacer) add(l *Log) {
 
 // forget takes a log out of the queue of which the segments have everything: while the
 // ring is nearly empty nothing else would.
-func (p *pacer) forget(l *Log) {
+func (p *writeBack) forget(l *Log) {
 	if l.back.queued {
 		l.back.queued = false
 		p.queue = slices.DeleteFunc(p.queue, func(queued *Log) bool { return queued == l })
@@ -76,10 +76,10 @@ func (p *pacer) forget(l *Log) {
 }
 
 // idle says that nothing waits to be written back now.
-func (p *pacer) idle() bool { return len(p.due)+len(p.waiting) == 0 }
+func (p *writeBack) idle() bool { return len(p.due)+len(p.waiting) == 0 }
 
 // demand makes everything of l below offset due.
-func (p *pacer) demand(l *Log, offset int64) {
+func (p *writeBack) demand(l *Log, offset int64) {
 	l.back.due = max(l.back.due, offset)
 	if !l.back.listed && l.back.due > l.completed.offset {
 		l.back.listed = true
@@ -116,7 +116,7 @@ func (s *shard) writeBack() {
 }
 
 // measure returns how fast bytes enter the journal.
-func (p *pacer) measure(s *shard) int64 {
+func (p *writeBack) measure(s *shard) int64 {
 	if dt := s.now - p.rateAt; dt >= rateWindow {
 		bytes := s.counters.frameBytes.Load()
 		rate := int64(float64(bytes-p.rateBytes) / dt.Seconds())
@@ -127,7 +127,7 @@ func (p *pacer) measure(s *shard) int64 {
 }
 
 // refill adds what the time since the last call allows.
-func (p *pacer) refill(s *shard) {
+func (p *writeBack) refill(s *shard) {
 	p.limits = s.queue.policy.WriteBack(p.now)
 	p.allowance += int64(float64(p.limits.Rate) * (s.now - p.at).Seconds())
 	p.allowance = min(p.allowance, p.limits.Burst)
@@ -143,20 +143,20 @@ const (
 
 // quiet says whether there is nobody whom a write would slow down. Between two commits
 // of one producer there is: the next one is about to come.
-func (p *pacer) quiet(s *shard) bool {
+func (p *writeBack) quiet(s *shard) bool {
 	q := &s.journal
 	return q.writing == 0 && !q.flushing && (s.now-p.frameAt >= quietTime || p.idleTurns >= quietTurns)
 }
 
 // spent says whether nothing more may be written now.
-func (p *pacer) spent(s *shard) bool {
+func (p *writeBack) spent(s *shard) bool {
 	withinPace := p.allowance > 0 && p.inFlight < p.limits.InFlight
 	disturbsNobody := p.inFlight == 0 && p.now.Trimming && p.quiet(s)
 	return !withinPace && !disturbsNobody || !s.queue.admits(s, fromWriteBack)
 }
 
 // serve takes logs from a list, oldest first, while something may be written.
-func (p *pacer) serve(s *shard, list *[]*Log, admit func(l *Log)) {
+func (p *writeBack) serve(s *shard, list *[]*Log, admit func(l *Log)) {
 	taken, n := 0, len(*list)
 	for taken < n && !p.spent(s) {
 		l := (*list)[taken]
@@ -175,7 +175,7 @@ func (p *pacer) serve(s *shard, list *[]*Log, admit func(l *Log)) {
 }
 
 // allow reports whether the log may write back a piece now. Otherwise it is called again when it may.
-func (p *pacer) allow(l *Log) bool {
+func (p *writeBack) allow(l *Log) bool {
 	if !p.spent(l.shard) {
 		return true
 	}
@@ -186,7 +186,7 @@ func (p *pacer) allow(l *Log) bool {
 	return false
 }
 
-func (p *pacer) spend(bytes int64) {
+func (p *writeBack) spend(bytes int64) {
 	p.allowance = max(p.allowance-bytes, -p.limits.Burst)
 	p.inFlight += bytes
 }

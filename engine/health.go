@@ -6,13 +6,13 @@ import (
 	"ringlog/engine/segment"
 )
 
-// logMemory is what a log's manifest keeps of what is known of its health, so that a restart forgets neither what is
+// storedHealth is what a log's manifest keeps of what is known of its health, so that a restart forgets neither what is
 // damaged nor when everything was last looked at.
 //
 // It is never believed. A damage that is remembered is looked at when the log is opened, by two small reads, and
 // fenced if it is still there; a file may have been brought back from a copy meanwhile. A wrong time moves the scrubber's next look, by
 // half an interval at most.
-type logMemory struct {
+type storedHealth struct {
 	corruptRanges  []segment.Damage // of earlier lives, which nobody has looked at in this one
 	scrubbedMillis int64            // when the scrubber had last read all that was sealed; 0 for never
 	writing        bool

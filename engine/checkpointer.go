@@ -27,9 +27,9 @@ const (
 	removeLook = time.Second
 )
 
-// keeper is what a shard does by the clock: checkpoints, retention, and the slow
+// checkpointer is what a shard does by the clock: checkpoints, retention, and the slow
 // removal of files.
-type keeper struct {
+type checkpointer struct {
 	loaded     []segment.CheckpointLog // of logs that are not open, as they were last: in the last run, or when they began to leave
 	found      map[LogID]int           // their indexes in loaded
 	lock       jobLock                 // held by the job that replaces the file
@@ -82,7 +82,7 @@ type (
 )
 
 func (checkpointTick) expire(s *shard) {
-	k := &s.keeper
+	k := &s.checkpointer
 	s.timers.set(&k.checkpoint, s.now+s.options.CheckpointInterval, k.ticker)
 	s.surveys = nil // whoever has not been opened by now is in no hurry
 	if k.dirty {
@@ -97,7 +97,7 @@ func (checkpointTick) expire(s *shard) {
 }
 
 func (retentionTick) expire(s *shard) {
-	k := &s.keeper
+	k := &s.checkpointer
 	s.timers.set(&k.retention, s.now+max(s.options.RetentionInterval/2, 1), k.retainer)
 	skip := k.halfway && len(s.logs) <= retentionBurst // see retentionQueue
 	if k.halfway = !k.halfway; skip {
@@ -111,7 +111,7 @@ func (retentionTick) expire(s *shard) {
 }
 
 // begin takes what the last run left behind of the shard's logs, and arms the clocks.
-func (k *keeper) begin(s *shard, loaded []segment.CheckpointLog, file pair) {
+func (k *checkpointer) begin(s *shard, loaded []segment.CheckpointLog, file pair) {
 	k.file = file
 	k.setLoaded(loaded)
 	s.timers.set(&k.checkpoint, s.now+s.options.CheckpointInterval, k.ticker)
@@ -126,7 +126,7 @@ func (k *keeper) begin(s *shard, loaded []segment.CheckpointLog, file pair) {
 
 // checkpointOf returns the entry of a log if it is of the manifest's
 // generation. Its segment may be gone: what was durable still was.
-func (k *keeper) checkpointOf(l *Log, m *segment.Manifest) (segment.CheckpointLog, bool) {
+func (k *checkpointer) checkpointOf(l *Log, m *segment.Manifest) (segment.CheckpointLog, bool) {
 	i, ok := k.find(l.id)
 	if !ok {
 		return segment.CheckpointLog{}, false
@@ -135,7 +135,7 @@ func (k *keeper) checkpointOf(l *Log, m *segment.Manifest) (segment.CheckpointLo
 }
 
 // setLoaded takes the entries that the last run left.
-func (k *keeper) setLoaded(logs []segment.CheckpointLog) {
+func (k *checkpointer) setLoaded(logs []segment.CheckpointLog) {
 	k.loaded = logs
 	k.found = make(map[LogID]int, len(logs))
 	for i := range logs {
@@ -144,7 +144,7 @@ func (k *keeper) setLoaded(logs []segment.CheckpointLog) {
 }
 
 // put takes the last entry of a log that is not open any more, in the place of that of the last run.
-func (k *keeper) put(entry segment.CheckpointLog) {
+func (k *checkpointer) put(entry segment.CheckpointLog) {
 	if i, ok := k.find(entry.LogID); ok {
 		k.loaded[i] = entry
 		return
@@ -154,13 +154,13 @@ func (k *keeper) put(entry segment.CheckpointLog) {
 }
 
 // find returns the index in loaded of a log's entry.
-func (k *keeper) find(id LogID) (int, bool) {
+func (k *checkpointer) find(id LogID) (int, bool) {
 	i, ok := k.found[id]
 	return i, ok
 }
 
 // wantCheckpoint starts writing a checkpoint unless one is being written.
-func (k *keeper) wantCheckpoint(s *shard) {
+func (k *checkpointer) wantCheckpoint(s *shard) {
 	k.dirty = true
 	if s.err != nil || s.closed {
 		return
@@ -202,7 +202,7 @@ func (s *shard) failLimited(cause error) {
 			if s.closing { // see cannotFlush; earlier, a waiter would only ask for the next checkpoint at once
 				l.wakeFlushWaiters()
 			}
-			s.keeper.retry.schedule(s)
+			s.checkpointer.retry.schedule(s)
 		}
 		return
 	}
@@ -222,7 +222,7 @@ type raised struct {
 }
 
 // checkpointNow replaces the checkpoint and returns when that is durable.
-func (k *keeper) checkpointNow(j *job) error {
+func (k *checkpointer) checkpointNow(j *job) error {
 	if err := k.lock.lock(j); err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func (k *keeper) checkpointNow(j *job) error {
 }
 
 // replace replaces the checkpoint file by what is durable now. REQUIRES: lock.
-func (k *keeper) replace(j *job) error {
+func (k *checkpointer) replace(j *job) error {
 	s := j.shard
 	q := &s.journal
 	k.dirty = false
@@ -294,7 +294,7 @@ func (k *keeper) replace(j *job) error {
 
 // prepareNext sees that the next checkpoint finds its space, also when there are as many
 // logs again by then. Nothing of it is needed now.
-func (k *keeper) prepareNext(j *job, bytes int64) {
+func (k *checkpointer) prepareNext(j *job, bytes int64) {
 	if k.file.spare >= bytes+disk.BlockBytes/2 {
 		return
 	}
@@ -341,7 +341,7 @@ func (l *Log) checkpointEntry() (segment.CheckpointLog, *segmentFile) {
 }
 
 // forget drops the entries of a log that was deleted.
-func (k *keeper) forget(id LogID) {
+func (k *checkpointer) forget(id LogID) {
 	if i, ok := k.find(id); ok {
 		last := len(k.loaded) - 1
 		k.loaded[i], k.found[k.loaded[last].LogID] = k.loaded[last], i
@@ -352,18 +352,18 @@ func (k *keeper) forget(id LogID) {
 }
 
 // remove queues the directory of a deleted log for slow removal.
-func (k *keeper) remove(s *shard, id LogID, delay time.Duration) {
+func (k *checkpointer) remove(s *shard, id LogID, delay time.Duration) {
 	k.queue(s, removal{path: id.String() + deletedSuffix, id: id, whole: true, after: s.now + delay, sequence: s.journal.sequence, checkpoints: s.counters.checkpoints.Load()})
 }
 
 // removeFile queues one file for slow removal. It goes at once where space is tight: who may have to read it has
 // been waited for.
-func (k *keeper) removeFile(l *Log, path string, bytes int64, delay time.Duration) {
+func (k *checkpointer) removeFile(l *Log, path string, bytes int64, delay time.Duration) {
 	k.freeing++
 	k.queue(l.shard, removal{path: path, bytes: bytes, owner: l, after: l.shard.now + delay})
 }
 
-func (k *keeper) queue(s *shard, r removal) {
+func (k *checkpointer) queue(s *shard, r removal) {
 	if k.pending == nil {
 		k.pending = make(map[string]int)
 	}
@@ -394,7 +394,7 @@ func (k *keeper) queue(s *shard, r removal) {
 	})
 }
 
-func (k *keeper) removalEnded(s *shard, r removal, err error) {
+func (k *checkpointer) removalEnded(s *shard, r removal, err error) {
 	if !r.whole {
 		k.freeing--
 	} else if k.pending[r.path]--; k.pending[r.path] == 0 {
@@ -406,14 +406,14 @@ func (k *keeper) removalEnded(s *shard, r removal, err error) {
 }
 
 // wakeRemovals makes the job that removes look at its queue again.
-func (k *keeper) wakeRemovals(s *shard) {
+func (k *checkpointer) wakeRemovals(s *shard) {
 	if k.pause.job != nil && !k.pause.fired { // a timer must not outlast the pause
 		s.timers.set(&k.pause.timer, s.now, &k.pause)
 	}
 }
 
 // nextRemoval waits for the first removal whose time comes, and takes it out of the queue.
-func (k *keeper) nextRemoval(j *job) (removal, error) {
+func (k *checkpointer) nextRemoval(j *job) (removal, error) {
 	for {
 		r, wait := k.removals.take(j.shard.now, j.shard.spaceIsTight)
 		if wait <= 0 {
@@ -426,7 +426,7 @@ func (k *keeper) nextRemoval(j *job) (removal, error) {
 	}
 }
 
-func (k *keeper) runRemoval(j *job, r removal) error {
+func (k *checkpointer) runRemoval(j *job, r removal) error {
 	if !r.whole {
 		return k.unlinkSlowly(j, r.path, r.bytes, r.owner)
 	}
@@ -443,7 +443,7 @@ func (k *keeper) runRemoval(j *job, r removal) error {
 }
 
 // queueEmptied leaves a directory to a job of its own, so that a wait for the journal keeps no other files from going.
-func (k *keeper) queueEmptied(s *shard, r removal) {
+func (k *checkpointer) queueEmptied(s *shard, r removal) {
 	if k.emptied = append(k.emptied, r); len(k.emptied) > 1 {
 		return
 	}
@@ -458,7 +458,7 @@ func (k *keeper) queueEmptied(s *shard, r removal) {
 	})
 }
 
-func (k *keeper) removeEmptied(j *job, r removal) error {
+func (k *checkpointer) removeEmptied(j *job, r removal) error {
 	if err := k.gatherDeletions(j, &r); err != nil {
 		return err
 	}
@@ -480,7 +480,7 @@ func (k *keeper) removeEmptied(j *job, r removal) error {
 
 // forgetStaged waits until no checkpoint lists a deleted log, because only then are its staged entries ignored.
 // The first checkpoint after the deletion may have been begun before it.
-func (k *keeper) forgetStaged(j *job, r removal) error {
+func (k *checkpointer) forgetStaged(j *job, r removal) error {
 	s := j.shard
 	for (r.moved || s.engine.staging.Load()) && s.counters.checkpoints.Load() < r.checkpoints+2 {
 		if s.closing || s.err != nil {
@@ -500,7 +500,7 @@ func (k *keeper) forgetStaged(j *job, r removal) error {
 
 // unlinkSlowly removes a file and waits as long as its size asks for, unless the disk is out of space. A large file is first
 // truncated in steps, so that commits never wait behind one long discard.
-func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) error {
+func (k *checkpointer) unlinkSlowly(j *job, path string, bytes int64, owner *Log) error {
 	for ; bytes > removeStep && !j.shard.outOfSpace(); bytes -= removeStep {
 		if owner != nil && j.shard.names[owner.id] != owner {
 			break // a reopened log may use the name again

@@ -14,18 +14,18 @@ func (r *recovery) scanFrom(j *job, f *segmentFile, position int64) (int64, erro
 		if r.stopped = reason; err != nil || r.logReplay != nil {
 			return end, err
 		}
-		if bridged, err := r.bridge(j, f); err != nil || !bridged {
+		if resynced, err := r.resync(j, f); err != nil || !resynced {
 			return end, err
 		}
 		position = f.index.Position
 	}
 }
 
-// bridge leads the scan of a segment that is not sealed over a batch that is not what was written. When the log surely goes on behind the
+// resync leads the scan of a segment that is not sealed over a batch that is not what was written. When the log surely goes on behind the
 // damage, that alone is fenced. ok is false when nobody can tell: then plan.Recovery judges.
 //
 // A merge of the journal notes no damage: opening the log comes to it again, and finds a checkpoint that vouches for all of it.
-func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
+func (r *recovery) resync(j *job, f *segmentFile) (ok bool, err error) {
 	l, x := r.log, f.index
 	if l.truncation.active {
 		return false, nil
