@@ -11,7 +11,7 @@
 // messages through an inbox, read a Log's published frontiers, and hold counted
 // references to memory. A shard works on its logs without locks. Short locks guard what
 // goroutines share on the data path, including the inbox, the routing of logs to shards (route.go),
-// reads that wait on several shards (join_wait.go), unsent responses (spare.go) and the memory pools.
+// reads that wait on several shards (read_multishard_wait.go), unsent responses (spare.go) and the memory pools.
 // Under light load, a sleeping shard lends itself to the first shard of its disk (host.go), or to callers (inline.go).
 //
 // # Shards
@@ -23,9 +23,9 @@
 //
 // A volume is one directory, normally a disk of its own, and fails alone (volume.go, assign.go).
 // A group of appends goes whole to each shard of its logs, and each takes its own of
-// it (group.go). A read of several shards asks those that have data (join.go). What the
+// it (group.go). A read of several shards asks those that have data (read_multishard.go). What the
 // last run left is read once, before any shard takes a log (boot.go), so the number of shards
-// may change between runs; a log can change its shard at any time (move.go).
+// may change between runs; a log can change its shard at any time (shard_move.go).
 // What belongs to all of them is the registry of open logs and
 // the pools of memory; a shard that has none left asks the others (memory.go).
 //

@@ -12,11 +12,11 @@ import (
 
 // A log moves to another disk in a job on its shard. It keeps its *Log, its replica and its waiting requests.
 //
-//	copy      target: LOGID.TOKEN.future, in rounds while the log runs            dirmove_copy.go
-//	pause     requests wait; the rest and log.meta are copied and synced          dirmove_switch.go
+//	copy      target: LOGID.TOKEN.future, in rounds while the log runs            disk_move_copy.go
+//	pause     requests wait; the rest and log.meta are copied and synced          disk_move_switch.go
 //	commit    source: LOGID ─▶ LOGID.TOKEN.moved
 //	promote   target: LOGID.TOKEN.future ─▶ LOGID; the log resumes on the target's shard
-//	discard   source: LOGID.TOKEN.moved ─▶ LOGID.TOKEN.stale ─▶ removed           dirmove_recover.go
+//	discard   source: LOGID.TOKEN.moved ─▶ LOGID.TOKEN.stale ─▶ removed           disk_move_recover.go
 //
 // Each rename is durable before the next step, so at most one directory is named LOGID, and it has every
 // acknowledged record. Startup promotes a future directory only if it finds the moved one with the same token.

@@ -10,7 +10,7 @@ const legPartsKeptMax = 4096
 //
 //	Engine.Read ─┬─ a part is ready, or no time to wait ─▶ gather ─▶ Done
 //	             │                                         ▲    │ too little
-//	             └─▶ wait (join_wait.go) ──────────────────┘    └─▶ wait
+//	             └─▶ wait (read_multishard_wait.go) ──────────────────┘    └─▶ wait
 //
 // No shard owns it. Whoever ends a step, by returning the last leg or dropping the last hold, runs the next one.
 //
