@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"ringlog/broker/internal/queue"
@@ -78,39 +77,8 @@ func (b *Broker) DeadJobs(ctx context.Context, groupID string, id SharePartition
 // ShareMetrics returns the current figures.
 func (b *Broker) ShareMetrics() ShareMetrics { return ShareMetrics(b.queues.Metrics()) }
 
-// enableQueues returns an error until the cluster may store share groups. A standalone broker raises its level, because
-// an older release would give their ids to consumer groups, but only if the coordinator accepts the request in check.
-func enableQueues[Check group.CheckShareHeartbeat | group.CheckShareOffsets](ctx context.Context, b *Broker, groupID string, check *Check) error {
-	image := b.Image()
-	if err := image.RequireFeature(meta.FeatureQueues); err != nil || image.Finalized(meta.FeatureQueues) {
-		return err
-	}
-	checked, err := AskGroup[*group.ShareChecked](ctx, b, groupID, check)
-	if err != nil {
-		return err
-	}
-	if checked.Err != nil {
-		return checked.Err
-	}
-	if _, err := b.node.ProposeChange(ctx, meta.RaiseLevel{Level: meta.FeatureQueues.Level()}); err != nil {
-		return fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
-	}
-	return nil
-}
-
-// AskShareGroup is AskGroup for a request that cannot create the share group. It fails until queues may be used.
-func AskShareGroup[A any](ctx context.Context, b *Broker, groupID string, request any) (answer A, err error) {
-	if err := b.Image().RequireFeature(meta.FeatureQueues); err != nil {
-		return answer, err
-	}
-	return AskGroup[A](ctx, b, groupID, request)
-}
-
 // ShareHeartbeat passes a heartbeat to the group's coordinator, which must be this broker.
 func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbeat) (*group.ShareHeartbeatAnswer, error) {
-	if err := enableQueues(ctx, b, request.GroupID, (*group.CheckShareHeartbeat)(request)); err != nil {
-		return nil, err
-	}
 	answer, err := AskGroup[*group.ShareHeartbeatAnswer](ctx, b, request.GroupID, request)
 	if err != nil {
 		return nil, err
@@ -120,17 +88,12 @@ func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbe
 
 // AlterShareOffsets resets share-partitions of a group that this broker coordinates.
 func (b *Broker) AlterShareOffsets(ctx context.Context, request *group.AlterShareOffsets) error {
-	err := b.Image().RequireFeature(meta.FeatureQueues)
-	if len(request.Offsets) > 0 { // an empty reset stores nothing
-		err = enableQueues(ctx, b, request.GroupID, (*group.CheckShareOffsets)(request))
-	}
+	epochs, err := b.queues.ResetEpochs(ctx, request.Offsets)
 	if err != nil {
 		return err
 	}
 	reset := *request
-	if reset.Epochs, err = b.queues.ResetEpochs(ctx, request.Offsets); err != nil {
-		return err
-	}
+	reset.Epochs = epochs
 	answer, err := AskGroup[*group.ShareOffsetsChanged](ctx, b, request.GroupID, &reset)
 	if err != nil {
 		return err
@@ -156,7 +119,7 @@ func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.Mi
 	for i, epoch := range epochs {
 		request.Partitions[i].Epoch = epoch
 	}
-	result, err := AskShareGroup[*group.ShareMirrored](ctx, b, request.GroupID, &request)
+	result, err := AskGroup[*group.ShareMirrored](ctx, b, request.GroupID, &request)
 	if err != nil {
 		return group.ShareMirrored{}, err
 	}

@@ -54,9 +54,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 	if asked.Version >= 3 && !c.session.protocol.statusOnly {
 		nameFeature(c, "group.version", groupVersionMax, answer)
 		nameFeature(c, "transaction.version", transactionVersionMax, answer)
-		if c.session.protocol.broker.Image().Allows(meta.FeatureQueues) {
-			nameFeature(c, "share.version", shareVersionMax, answer)
-		}
+		nameFeature(c, "share.version", shareVersionMax, answer)
 		if c.session.protocol.broker.Image().Allows(meta.FeatureStreamsGroups) {
 			nameFeature(c, "streams.version", streamsVersionMax, answer)
 		}

@@ -24,7 +24,7 @@ func (c *call) authorizeCopies(ctx context.Context, change *meta.ConfigAlteratio
 		return nil
 	}
 	queue, err := b.DescribeQueue(ctx, change.Group)
-	if errors.Is(err, group.ErrGroupNotFound) || errors.Is(err, meta.ErrNotFinalized) {
+	if errors.Is(err, group.ErrGroupNotFound) {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("cannot list the topics of the queue; try again: %w", err)

@@ -39,8 +39,7 @@ func shareGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ShareGroupHea
 
 func shareGroupDescribe(ctx context.Context, c *call, asked *kmsg.ShareGroupDescribeRequest, answer *kmsg.ShareGroupDescribeResponse) {
 	describer[*group.ConsumerGroupDescription]{
-		unavailable: c.session.protocol.broker.Image().RequireFeature(meta.FeatureQueues),
-		operations:  asked.IncludeAuthorizedOperations, errorOf: errorOfDescription,
+		operations: asked.IncludeAuthorizedOperations, errorOf: errorOfDescription,
 		ask: func(b *broker.Broker, id string) broker.GroupAnswer {
 			return b.StartAskGroup(id, &group.DescribeShareGroup{GroupID: id})
 		},

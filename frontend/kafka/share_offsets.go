@@ -128,7 +128,7 @@ func deleteShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.DeleteSha
 			ids[i] = topic.ID
 		}
 	}
-	changed, err := broker.AskShareGroup[*group.ShareOffsetsChanged](ctx, b, asked.GroupID, &group.DeleteShareOffsets{GroupID: asked.GroupID, Topics: ids})
+	changed, err := broker.AskGroup[*group.ShareOffsetsChanged](ctx, b, asked.GroupID, &group.DeleteShareOffsets{GroupID: asked.GroupID, Topics: ids})
 	if err == nil {
 		err = changed.Err
 	}

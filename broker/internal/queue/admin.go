@@ -72,9 +72,6 @@ func (s *Service) serveShareStates(ctx context.Context, groupID []byte) (shareSt
 
 func (s *Service) ShareStates(ctx context.Context, groupID string) (stored group.ShareStates, err error) {
 	response, image := shareStatesResponse{NoGroup: true}, s.Image()
-	if err := image.RequireFeature(meta.FeatureQueues); err != nil {
-		return stored, err
-	}
 	if _, exists := image.Topic(meta.OffsetsTopic); exists {
 		response, err = callCoordinator(ctx, s, groupID, s.calls.shareStates, []byte(groupID))
 	}

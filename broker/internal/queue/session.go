@@ -41,9 +41,6 @@ func (s *Service) OpenSession(groupID string) (*Session, error) {
 	if groupID == "" || len(groupID) >= 1<<15 {
 		return nil, group.ErrInvalidGroupID
 	}
-	if err := s.Image().RequireFeature(meta.FeatureQueues); err != nil {
-		return nil, err
-	}
 	limit := node.ConfigInteger(s.Defaults(), "group.share.max.share.sessions")
 	s.mu.Lock()
 	defer s.mu.Unlock()
