@@ -58,7 +58,7 @@ func (s *shareState) isLocal() bool { return s.leaderEpoch != mirroredEpoch && l
 
 // inherit updates inherited before a leader loads or replaces the state.
 func (s *shareState) inherit(image *meta.Image) {
-	if s.firstPartitions != beganAsCopy || !image.Finalized(meta.FeatureRedriveMarks) {
+	if s.firstPartitions != beganAsCopy {
 		return
 	}
 	switch topic, ok := image.TopicByID(s.Topic); {
@@ -114,9 +114,8 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	}
 	changed := err != nil || !stored.Progress().SameJobs(p.Progress)
 	next := ShareState{Topic: s.Topic, Partition: s.Partition}
-	if next.Snapshot, _ = copied.Snapshot(); m.image.Finalized(meta.FeatureRedriveMarks) {
-		next.Marks = copied.Marks()
-	}
+	next.Snapshot, _ = copied.Snapshot()
+	next.Marks = copied.Marks()
 	if m.image.Finalized(meta.FeatureDeadJobs) {
 		g.replaceDeadPages(c, s.id(), copied.DeadPages())
 		changed = changed || stored.Status(0, 0).Dead != copied.Status(0, 0).Dead

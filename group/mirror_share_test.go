@@ -46,19 +46,13 @@ func TestMirrorCountsTheJobsThatALocalQueueHasPassed(t *testing.T) {
 		"re-driven at the source": {[]func(s){copied, work}, redriven, 2},
 		"reset at the source":     {[]func(s){copied, work, work}, share.Progress{Next: 1}, 2},
 	} {
-		for _, level := range []meta.FeatureLevel{2, meta.LevelMax} {
-			r := newSuccessorRig(t, level)
-			for _, step := range append([]func(s){s.remove, s.mirror, s.leave, s.passFourDays}, c.steps...) {
-				step(r)
-			}
-			r.restart()
-			want := c.passed
-			if level == 2 && c.steps != nil { // it does not store which jobs ran here
-				want = share.Progress{Next: 9}.Passed(c.source)
-			}
-			if got := r.copyProgress(c.source); got.Err != nil || got.Passed != want || got.Local != (c.steps != nil) {
-				t.Errorf("%s at level %d: %+v, want %d passed", name, level, got, want)
-			}
+		r := newSuccessorRig(t, meta.LevelMax)
+		for _, step := range append([]func(s){s.remove, s.mirror, s.leave, s.passFourDays}, c.steps...) {
+			step(r)
+		}
+		r.restart()
+		if got := r.copyProgress(c.source); got.Err != nil || got.Passed != c.passed || got.Local != (c.steps != nil) {
+			t.Errorf("%s: %+v, want %d passed", name, got, c.passed)
 		}
 	}
 }

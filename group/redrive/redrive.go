@@ -3,7 +3,7 @@
 //
 //   - The position, an offset of the consumer group [PositionGroup], is the first letter that is not dealt with.
 //   - The marks of package share cover the letters after it: those selected out of order, and those of a run that has
-//     not saved its position yet. With meta.FeatureRedriveMarks a leader stores them in the same write as the re-drive.
+//     not saved its position yet. A leader stores them in the same write as the re-drive.
 //
 // A request that is sent again after a lost response has the same run and step, so the queue only repeats its result.
 //

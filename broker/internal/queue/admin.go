@@ -253,9 +253,6 @@ func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition
 	if _, err := s.ShareStates(ctx, groupID); err != nil {
 		return share.Redriven{}, err
 	}
-	if len(redrive.Offsets) == 0 && !dryRunIsHarmless(s.Image(), topic.Topic) {
-		return share.Redriven{}, nil // as a leader without dry runs responds
-	}
 	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, redrive, s.Image().Index}
 	response, err := s.calls.redrive.Call(ctx, partition.Leader, request)
 	switch {
@@ -265,12 +262,6 @@ func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition
 		return share.Redriven{}, fmt.Errorf("%w: %q has no position in %s-%d", group.ErrGroupNotFound, groupID, topic.Name, id.Partition)
 	}
 	return response.Redriven, nil
-}
-
-// dryRunIsHarmless is false for a mirrored topic that release 6d14751 may lead. That release ignores the offsets of a dry
-// run but loads the share-partition, which then stops following the mirror's source.
-func dryRunIsHarmless(image *meta.Image, source *meta.Topic) bool {
-	return source.Mirror == nil || !image.Clustered() || image.Finalized(meta.FeatureRedriveMarks)
 }
 
 func (s *Service) serveRedrive(ctx context.Context, r redriveRequest) (response redriveResponse, err error) {

@@ -282,10 +282,7 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
 		p := batch[0]
 		if p.mu.Lock(); p.ctx.Err() == nil {
-			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Dead: p.state.DeadChanges()}
-			if s.Image().Finalized(meta.FeatureRedriveMarks) {
-				entry.Marks = p.state.Marks()
-			}
+			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Dead: p.state.DeadChanges(), Marks: p.state.Marks()}
 			entry.Snapshot, entry.Sequence = p.state.Snapshot()
 			request.States, sent, bytes = append(request.States, entry), append(sent, p), bytes+stateBytes+len(g.id)+len(entry.Snapshot)+len(entry.Marks)
 			for _, page := range entry.Dead {
