@@ -57,8 +57,6 @@ type DeletedTopic struct {
 
 func (r *ImageChanged) step(m *Machine, c call) {
 	m.seeTopics(r)
-	namesStored := r.Image.Finalized(meta.FeatureQueueTopics)
-	everyShare := len(r.Deleted) > 0 || namesStored && !m.image.Finalized(meta.FeatureQueueTopics)
 	m.image = r.Image
 	if r.Config != nil {
 		m.config = r.Config
@@ -66,8 +64,8 @@ func (r *ImageChanged) step(m *Machine, c call) {
 	for _, topic := range r.Deleted {
 		m.deleteOffsetsOfTopic(c, topic)
 	}
-	for i := 0; (everyShare || !namesStored) && i < len(m.order); i++ {
-		if g := m.order[i].share; g != nil && (everyShare || g.hasUnstoredSuccessor()) {
+	for i := 0; len(r.Deleted) > 0 && i < len(m.order); i++ {
+		if g := m.order[i].share; g != nil {
 			g.dropDeletedTopics(c)
 		}
 	}

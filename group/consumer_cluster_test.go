@@ -15,6 +15,7 @@ type testTopics struct {
 func newTestTopics() *testTopics {
 	topics := &testTopics{image: meta.NewImage()}
 	topics.apply(meta.FormatCluster{ClusterID: "test"})
+	topics.apply(meta.RaiseLevel{Level: meta.LevelFloor})
 	topics.apply(meta.StartBroker{ID: 1, DirectoryID: [16]byte{1}, Host: "localhost", Port: 9092, LogsEpochMax: -1})
 	return topics
 }

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"hash/fnv"
 
-	"ringlog/group/share"
 	"ringlog/meta"
 )
 
-// A share group may lack the record of a topic name: it is not written until FeatureQueueTopics is finalized, and the
+// A share group may lack the record of a topic name: it was not written below feature level 3, and the
 // log can lose it. This file keeps other evidence that the group is not new to a topic.
 
 // absentSharesMax bounds each generation of absentShares.
@@ -59,50 +58,21 @@ func (g *shareGroup) topicDeleted(s *shareState) bool {
 	return !exists && g.machine.image.Index >= s.imageIndex
 }
 
-func (g *shareGroup) knownByID() map[meta.TopicID]shareTopic {
-	byID := make(map[meta.TopicID]shareTopic, len(g.known))
-	for _, t := range g.known { // in any order: names share only the zero id, which no state has
-		byID[t.id] = t
+func (g *shareGroup) knownIDs() map[meta.TopicID]bool {
+	ids := make(map[meta.TopicID]bool, len(g.known))
+	for _, t := range g.known { // the result is the same in any order
+		ids[t.id] = true
 	}
-	return byID
+	return ids
 }
 
 // checkNames looks, after a load, for the state of a deleted topic whose name was not stored.
 func (g *shareGroup) checkNames(c call) {
-	known := g.knownByID()
+	known := g.knownIDs()
 	for _, s := range g.states {
-		if _, named := known[s.Topic]; !named && g.topicDeleted(s) {
+		if !known[s.Topic] && g.topicDeleted(s) {
 			g.loseNames(c, "the name of a deleted topic was not stored")
 			return
 		}
-	}
-}
-
-// unstoredSuccessor returns the topic of a known name if only memory says that it is a successor, or nil.
-func (g *shareGroup) unstoredSuccessor(name string) *meta.Topic {
-	if topic, exists := g.machine.image.Topic(name); exists && !g.known[name].stored && g.predates(topic) {
-		return topic
-	}
-	return nil
-}
-
-func (g *shareGroup) hasUnstoredSuccessor() bool {
-	for name := range g.known { // the result is the same in any order
-		if g.unstoredSuccessor(name) != nil {
-			return true
-		}
-	}
-	return false
-}
-
-// storeSuccessor stores a position in the first partition of such a topic. The others inherit its firstPartitions.
-func (g *shareGroup) storeSuccessor(c call, name string) {
-	if topic := g.unstoredSuccessor(name); topic != nil && !g.hasStateIn(topic.ID) {
-		s, _ := g.stateOf(topic, 0)
-		s.Snapshot, s.Sequence = share.New(0, -1).Snapshot()
-		if topic.ReadOnly() { // the source's progress may replace it
-			s.leaderEpoch = mirroredEpoch
-		}
-		g.storeState(c, s)
 	}
 }

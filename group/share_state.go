@@ -117,11 +117,10 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 // dropDeletedTopics keeps one state of a topic whose name is not stored, for checkNames to find.
 func (g *shareGroup) dropDeletedTopics(c call) {
 	g.trackTopics(c)
-	known := g.knownByID()
+	known := g.knownIDs()
 	var previous meta.TopicID
 	g.dropStates(c, func(s *shareState) bool {
-		t, named := known[s.Topic]
-		keep := s.Topic != previous && (named && !t.stored || !named && g.namesLostMillis != 0)
+		keep := s.Topic != previous && !known[s.Topic] && g.namesLostMillis != 0
 		previous = s.Topic
 		return !keep && g.topicDeleted(s)
 	})

@@ -157,7 +157,9 @@ func TestShareRecordsMatchTheFixture(t *testing.T) {
 	r.ask(&StoreShare{GroupID: "workers", States: []ShareState{s}})
 	var written strings.Builder
 	for _, record := range r.log {
-		fmt.Fprintf(&written, "%x %x\n", record.Key, record.Value)
+		if !isNameRecord(record) { // TestShareTopicMatchesTheFixture covers those
+			fmt.Fprintf(&written, "%x %x\n", record.Key, record.Value)
+		}
 	}
 	fixture, err := os.ReadFile("testdata/share-v0.hex")
 	if err != nil || string(fixture) != written.String() {

@@ -8,18 +8,12 @@ import (
 	"ringlog/meta"
 )
 
-// Until the feature queue-topics is finalized, the name of a deleted topic is not stored. If the coordinator then
-// restarts or moves while the topic is missing, the queue logs that, and for offsets.retention.minutes reads every
-// topic that is new to it from the start.
-
 // shareTopic is what a share group remembers about a topic name. Another topic of that name was created after the group
 // began to use the name, so all its records are jobs, whatever share.auto.offset.reset says.
 type shareTopic struct {
 	// id is the topic in which the group last had a position, or else the one that it subscribed to. It is zero if that
 	// did not exist.
 	id meta.TopicID
-	// stored is false until FeatureQueueTopics is finalized.
-	stored bool
 	// unusedSinceMillis is when expiry found neither a topic nor a subscriber, or 0. It is not stored.
 	unusedSinceMillis int64
 }
@@ -41,18 +35,15 @@ func (g *shareGroup) removeTopic(name string) {
 }
 
 func (g *shareGroup) rememberTopic(c call, name string, id meta.TopicID) {
-	store := g.machine.image.Finalized(meta.FeatureQueueTopics)
-	before, found := g.known[name]
-	if store = store || before.stored; found && before.id == id && before.stored == store {
+	if before, found := g.known[name]; found && before.id == id {
 		return
 	}
-	if g.putTopic(name, shareTopic{id: id, stored: store}); store {
-		c.store(shareTopicKey(g.group.id, name), encodeShareTopic(id))
-	}
+	g.putTopic(name, shareTopic{id: id})
+	c.store(shareTopicKey(g.group.id, name), encodeShareTopic(id))
 }
 
 func (g *shareGroup) forgetTopic(c call, name string) {
-	if g.known[name].stored {
+	if _, found := g.known[name]; found {
 		c.store(shareTopicKey(g.group.id, name), nil)
 	}
 	g.removeTopic(name)
@@ -100,7 +91,6 @@ func (g *shareGroup) trackTopics(c call) {
 	for _, name := range g.knownNames() {
 		if id := g.known[name].id; id != g.currentID(name) || g.subscribes(name) || g.hasStateIn(id) {
 			g.rememberTopic(c, name, id)
-			g.storeSuccessor(c, name)
 		} else {
 			g.forgetTopic(c, name)
 		}

@@ -60,10 +60,9 @@ func TestQueueReadsASuccessorTopicFromItsStart(t *testing.T) {
 		steps []func(s)
 		want  bool
 	}{
-		"running worker":     {meta.LevelRecovery, []func(s){s.remove, s.create}, true},
-		"restart in between": {meta.LevelRecovery, []func(s){s.remove, s.restart, s.create}, true},
-		"created later":      {meta.LevelRecovery, []func(s){s.leave, s.deleteGroup, s.remove, s.join, s.create}, true},
-		"finalized later":    {meta.LevelRecovery, []func(s){s.leave, s.finalize, s.remove, s.restart, s.create}, true},
+		"running worker":     {meta.LevelFloor, []func(s){s.remove, s.create}, true},
+		"restart in between": {meta.LevelFloor, []func(s){s.remove, s.restart, s.create}, true},
+		"created later":      {meta.LevelFloor, []func(s){s.leave, s.deleteGroup, s.remove, s.join, s.create}, true},
 		"no coordinator":     {meta.LevelMax, []func(s){s.leave, s.replaceUnseen, s.restart}, true},
 		"no worker":          {meta.LevelMax, []func(s){s.leave, s.remove, s.passFourDays, s.create, s.passFourDays, s.passFourDays, s.restart}, true},
 		"expired":            {meta.LevelMax, []func(s){s.leave, s.remove, s.passFourDays, s.passFourDays, s.restart, s.create}, false},
@@ -103,6 +102,16 @@ func TestQueueReadsASuccessorTopicFromItsStart(t *testing.T) {
 func (r successorRig) loseLog()      { r.log = nil; r.restart() }
 func (r successorRig) oldHeartbeat() { r.heartbeat("a", 1) }
 
+// loseName leaves the log as it was written below feature level 3, and deletes the topic while no coordinator runs.
+func (r successorRig) loseName() {
+	r.log = slices.DeleteFunc(r.log, isNameRecord)
+	r.image = r.topics.remove("jobs").Image
+}
+
+func (r successorRig) createUnseen() { r.image = r.topics.create("jobs", 2).Image }
+
+func isNameRecord(r coord.Record) bool { return slices.Equal(r.Key[:2], shareTopicKey("", "")[:2]) }
+
 func (r successorRig) deleteOthers() {
 	for range absentSharesMax/2 + 1 {
 		id := fmt.Sprint("other", len(r.log))
@@ -119,20 +128,18 @@ func TestQueueSkipsNothingWithoutStoredNames(t *testing.T) {
 	}{
 		"before the first fetch": {[]func(s){s.remove, s.create, s.restart}, true},
 		"no worker":              {[]func(s){s.leave, s.remove, s.create, s.restart, s.passFourDays, s.passFourDays}, true},
-		"while deleted":          {[]func(s){s.leave, s.remove, s.restart, s.passFourDays, s.create, s.restart}, true},
-		"no coordinator":         {[]func(s){s.replaceUnseen, s.restart, s.restart}, true},
-		"finalized meanwhile":    {[]func(s){s.leave, s.remove, s.restart, s.finalize, s.restart, s.create}, true},
+		"while deleted":          {[]func(s){s.leave, s.loseName, s.restart, s.passFourDays, s.create, s.restart}, true},
+		"no coordinator":         {[]func(s){s.loseName, s.createUnseen, s.restart, s.restart}, true},
 		"created later":          {[]func(s){s.leave, s.deleteGroup, s.remove, s.join, s.create, s.restart}, true},
-		"expired":                {[]func(s){s.leave, s.remove, s.restart, s.passFourDays, s.passFourDays, s.restart, s.create}, false},
-		"offsets deleted":        {[]func(s){s.leave, s.remove, s.restart, s.create, s.join, s.leave, s.deleteOffsets, s.restart}, false},
+		"expired":                {[]func(s){s.leave, s.loseName, s.restart, s.passFourDays, s.passFourDays, s.restart, s.create}, false},
+		"offsets deleted":        {[]func(s){s.leave, s.loseName, s.restart, s.create, s.join, s.leave, s.deleteOffsets, s.restart}, false},
 		"log lost":               {[]func(s){s.loseLog, s.oldHeartbeat, s.join, s.restart}, true},
-		"log lost at level 3":    {[]func(s){s.finalize, s.loseLog, s.oldHeartbeat, s.join, s.restart}, true},
 		"deleted, then moved":    {[]func(s){s.leave, s.deleteGroup, s.restart, s.oldHeartbeat}, false},
 		"deleted among many":     {[]func(s){s.deleteOthers, s.leave, s.deleteGroup, s.deleteOthers, s.oldHeartbeat}, false},
 		"deleted, not lost":      {[]func(s){s.leave, s.deleteGroup, s.oldHeartbeat}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newSuccessorRig(t, meta.LevelRecovery)
+			r := newSuccessorRig(t, meta.LevelFloor)
 			for _, step := range c.steps {
 				step(r)
 			}
@@ -146,12 +153,8 @@ func TestQueueSkipsNothingWithoutStoredNames(t *testing.T) {
 
 // The fixture is the key and value in hex. It is never rewritten.
 func TestShareTopicMatchesTheFixture(t *testing.T) {
-	isName := func(r coord.Record) bool { return slices.Equal(r.Key, shareTopicKey("workers", "jobs")) }
-	if slices.ContainsFunc(newSuccessorRig(t, meta.LevelRecovery).log, isName) {
-		t.Error("the record is written before its feature is finalized")
-	}
 	r := newSuccessorRig(t, meta.LevelMax)
-	record := r.log[slices.IndexFunc(r.log, isName)]
+	record := r.log[slices.IndexFunc(r.log, isNameRecord)]
 	fixture, err := os.ReadFile("testdata/share-topic-v0.hex")
 	if written := fmt.Sprintf("%x %x\n", record.Key, record.Value); err != nil || string(fixture) != written {
 		t.Fatalf("the record differs from the fixture (%v):\n%s", err, written)

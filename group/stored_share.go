@@ -159,7 +159,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	case keyShareMember:
 		g.put(&shareMember{id: name, joinedEpoch: value.int32(), rack: value.text(), clientID: value.text(), clientHost: value.text(), names: sortedNames(value.texts())})
 	case keyShareTopic:
-		g.putTopic(name, shareTopic{id: [16]byte(value.take(16)), stored: true})
+		g.putTopic(name, shareTopic{id: [16]byte(value.take(16))})
 	case keyShareState:
 		s.Token, s.Sequence, s.leaderEpoch = uint64(value.int64()), uint64(value.int64()), value.int32()
 		s.imageIndex, s.firstPartitions, s.Snapshot = uint64(value.int64()), value.int32(), slices.Clone(value.take(value.count(1)))
