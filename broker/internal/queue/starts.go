@@ -75,7 +75,7 @@ func (q *queueStarts) warn(groupID string, err error) {
 
 // RecordStart runs after a new position was stored, and before that is confirmed.
 func (s *Service) RecordStart(groupID string) {
-	if q := &s.starts; s.Image().Finalized(meta.FeatureQueueStarts) && !q.failing.Load() && q.update(groupID, queueStartTimeout) != nil {
+	if q := &s.starts; !q.failing.Load() && q.update(groupID, queueStartTimeout) != nil {
 		q.failing.Store(true)
 	}
 }
@@ -155,12 +155,12 @@ func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStart
 	return err
 }
 
-// run records the queues that started below the feature level or without the quorum, and are idle since.
+// run records the queues that started below feature level 3 or without the quorum, and are idle since.
 func (q *queueStarts) run() {
 	s := q.service
 	var swept time.Time
 	for node.Sleep(s.Closing, queueSweepRetry); s.Closing.Err() == nil; node.Sleep(s.Closing, queueSweepRetry) {
-		if s.Image().Finalized(meta.FeatureQueueStarts) && (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
+		if (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
 			swept = time.Now()
 		}
 	}
@@ -254,7 +254,7 @@ func (d *Deletion) forget(ctx context.Context, outcome *error, keep func(meta.To
 	return topics, d.starts.propose(ctx, meta.ChangeQueueStarts{Queue: key, Forget: topics})
 }
 
-// A queue whose state was lost looks new if queueStarts has no record of it: below the feature level, without the quorum,
+// A queue whose state was lost looks new if queueStarts has no record of it: from below level 3, without the quorum,
 // or in a topic that was created again. So after its partition of the offsets topic may have lost records, a queue
 // without a position starts at the log start, until an operator has checked the queues.
 
