@@ -44,9 +44,7 @@ func (s *Service) protectCopies(ctx context.Context, source string, target *node
 	return nil
 }
 
-func (s *Service) recordsCopySources() bool {
-	return s.Options.CheckCopy != nil && s.Image().Finalized(meta.FeatureCopySources)
-}
+func (s *Service) recordsCopySources() bool { return s.Options.CheckCopy != nil }
 
 // missingCopySources returns those of sources, and of their own sources, that the metadata does not list for target.
 func (s *Service) missingCopySources(target *meta.Topic, sources []string) []string {
