@@ -17,8 +17,6 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ringlog/meta"
 )
 
 // softwareBytesMax bounds the name and version of a client's software.
@@ -55,9 +53,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 		nameFeature(c, "group.version", groupVersionMax, answer)
 		nameFeature(c, "transaction.version", transactionVersionMax, answer)
 		nameFeature(c, "share.version", shareVersionMax, answer)
-		if c.session.protocol.broker.Image().Allows(meta.FeatureStreamsGroups) {
-			nameFeature(c, "streams.version", streamsVersionMax, answer)
-		}
+		nameFeature(c, "streams.version", streamsVersionMax, answer)
 		nameLevel(c, answer)
 	}
 }

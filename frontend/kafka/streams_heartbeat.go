@@ -28,7 +28,7 @@ func (p *Protocol) checkStreams() error {
 	if !p.streamsProtocol {
 		return errProtocolDisabled("streams")
 	}
-	return p.broker.Image().RequireFeature(meta.FeatureStreamsGroups)
+	return nil
 }
 
 func streamsGroupHeartbeat(ctx context.Context, c *call, q *kmsg.StreamsGroupHeartbeatRequest, r *kmsg.StreamsGroupHeartbeatResponse) {
