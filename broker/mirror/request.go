@@ -227,9 +227,6 @@ func (s *Service) create(ctx context.Context, r Request, response *Response) err
 	case r.Source == nil || r.TopicPattern == nil:
 		return invalidf("a mirror needs a source and a pattern for its topics")
 	}
-	if err := image.RequireFeature(meta.FeatureMirrors); err != nil {
-		return err
-	}
 	return s.put(ctx, meta.Mirror{Name: r.Name, GroupPattern: AllGroups, IntervalMillis: intervalMillisDefault, ReplicationFactor: -1}, r, response)
 }
 
