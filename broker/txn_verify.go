@@ -7,7 +7,6 @@ import (
 	"ringlog/engine"
 	"ringlog/group/txn"
 	"ringlog/internal/base/stages"
-	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -24,18 +23,15 @@ func (p *Produce) opensTransaction() (producer txn.Producer, opens bool) {
 	if len(p.TransactionalID) == 0 {
 		return txn.NoProducer, false
 	}
-	checked := p.broker.Image().Finalized(meta.FeatureLostMarkers)
 	for i := range p.group.Appends {
 		a := &p.group.Appends[i]
 		if !a.Batch.Transactional() {
 			continue
 		}
-		if checked {
-			a.History = &unverified
-		}
+		a.History = &unverified
 		if !opens {
 			producer = producerOf(a.Batch)
-			opens = !a.Log.InTransaction(producer.ID, producer.Epoch) || checked && a.Log.InheritedTransaction(producer.ID)
+			opens = !a.Log.InTransaction(producer.ID, producer.Epoch) || a.Log.InheritedTransaction(producer.ID)
 		}
 	}
 	return producer, opens

@@ -334,9 +334,6 @@ func (s *Service) setTransactionAside(ctx context.Context, t OpenTransaction, re
 
 // setHangingAside precedes an operator's abort.
 func (s *Service) setHangingAside(ctx context.Context, o txn.Open) error {
-	if !s.Image().Finalized(meta.FeatureLostMarkers) {
-		return nil
-	}
 	t, err := s.FindOpenTransaction(ctx, o.Claim(), o.FirstOffset)
 	if err != nil {
 		return err

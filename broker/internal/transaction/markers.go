@@ -61,7 +61,7 @@ type markersRequest struct {
 	Marker     txn.Marker
 	Partitions []txn.Partition
 	ImageIndex uint64
-	// Epoch and Priors are as in txn.Decision. They are nil without meta.FeatureLostMarkers.
+	// Epoch and Priors are as in txn.Decision. They are nil from a 0.8.0 node that has not yet applied level 3.
 	Epoch  *int16      `json:",omitempty"`
 	Priors []txn.Prior `json:",omitempty"`
 }
@@ -76,9 +76,7 @@ func (s *Service) deliverMarker(ctx context.Context, d txn.Decision, partitions 
 	}
 	failed, errs := rpc.Each(slices.Collect(maps.Keys(byLeader)), func(leader int32) ([]txn.Partition, error) {
 		request := markersRequest{Marker: d.Marker, Partitions: byLeader[leader], ImageIndex: image.Index}
-		if image.Finalized(meta.FeatureLostMarkers) {
-			request.Epoch, request.Priors = &d.Epoch, d.PriorsOf(request.Partitions)
-		}
+		request.Epoch, request.Priors = &d.Epoch, d.PriorsOf(request.Partitions)
 		return s.calls.markers.Call(ctx, leader, request)
 	})
 	for leader, led := range byLeader {

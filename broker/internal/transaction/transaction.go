@@ -143,7 +143,7 @@ type VerifyResponse struct {
 	Rejected txn.Error
 	// Verified are the partitions that belong to the transaction although others were rejected.
 	Verified []txn.Partition `json:",omitempty"`
-	// Priors is as in txn.Result. It is nil without meta.FeatureLostMarkers.
+	// Priors is as in txn.Result. It is nil from a 0.8.0 node that has not yet applied level 3.
 	Priors []txn.Prior `json:",omitempty"`
 }
 
@@ -177,9 +177,6 @@ func (s *Service) serveVerify(ctx context.Context, r verifyRequest) (VerifyRespo
 	}
 	r.Add.ID = string(r.ID)
 	result := s.Ask(ctx, r.Add.ID, &r.Add)
-	if !s.Image().Finalized(meta.FeatureLostMarkers) {
-		result.Priors = nil
-	}
 	if rejected, ok := result.Err.(txn.Error); ok && rejected != txn.ErrConcurrent {
 		return VerifyResponse{Rejected: rejected, Serial: result.Serial, Verified: result.Verified, Priors: result.Priors}, nil
 	}
