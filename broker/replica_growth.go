@@ -10,17 +10,8 @@ const growingMax = 32
 
 // intend makes a topic that gets fewer than the wanted replicas grow as brokers join.
 func (b *Broker) intend(topic *meta.NewTopic, wanted int16) {
-	if image := b.Image(); topic.ReplicationFactor < wanted && image.Clustered() && image.Finalized(meta.FeatureReplicaGrowth) {
+	if topic.ReplicationFactor < wanted && b.Image().Clustered() {
 		topic.Intend(wanted)
-	}
-}
-
-// warnIfShortForGood logs that a new topic has fewer replicas than its default and will not grow.
-func (b *Broker) warnIfShortForGood(topic *meta.Topic, spec *TopicSpec) {
-	if image := b.Image(); spec.Replicas == nil && spec.ReplicationFactor == -1 && b.defaultFollowsBrokers(image) &&
-		topic.ReplicationFactor() < clusterReplicationFactor && topic.IntendedFactor() == 0 {
-		b.node.LimitedLogger.Warn("a topic has fewer than three replicas and does not grow as brokers join; use ringlog cluster balance --replication-factor",
-			"topic", topic.Name, "replicas", topic.ReplicationFactor(), "reason", image.Explain(meta.FeatureReplicaGrowth))
 	}
 }
 

@@ -121,7 +121,6 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 		answers[at[r.Name]].Topic, answers[at[r.Name]].Err = r.Topic, r.Err
 		if r.Err == nil {
 			b.log.Info("a topic was created", "topic", r.Name, "partitions", len(r.Topic.Partitions), "on_demand", specs[at[r.Name]].OnDemand)
-			b.warnIfShortForGood(r.Topic, &specs[at[r.Name]])
 		}
 	}
 	for i, err := range b.awaitUsable(ctx, made.Index, topics) {
