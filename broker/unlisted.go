@@ -51,9 +51,6 @@ type AdoptedLog struct {
 // entry in logs start empty.
 func (b *Broker) AdoptLogs(ctx context.Context, name string, partitions int32, logs map[int32]AdoptedLog, configs map[string]string) error {
 	image := b.Image()
-	if err := image.RequireFeature(meta.FeatureAdoption); err != nil {
-		return err
-	}
 	topic, err := b.newTopic(&TopicSpec{Name: name, Partitions: partitions, ReplicationFactor: -1, Configs: configs})
 	if err != nil {
 		return err
