@@ -14,9 +14,6 @@ const reachedInterval = 5 * time.Second
 // recordReached keeps meta.Partition.Reached near the ends of the logs that this broker leads.
 func (b *Broker) recordReached() {
 	for ; b.closing.Err() == nil; node.Sleep(b.closing, reachedInterval) {
-		if !b.Image().Finalized(meta.FeatureLostLogs) {
-			continue
-		}
 		var command meta.RecordReached
 		for topic, p := range b.node.Partitions() {
 			log := topic.LocalLog(p.ID)
