@@ -139,7 +139,7 @@ func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequ
 		switch {
 		case b.draining(topic.ID, p.ID):
 			reason += "; a follower is copying its records and will then lead"
-		case asked[name] && broken && image.Finalized(meta.FeatureDisks) && slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != p.Leader && image.Alive(id) }):
+		case asked[name] && broken && slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != p.Leader && image.Alive(id) }):
 			withdrawn = append(withdrawn, meta.LogID(b.node.LogID(p)))
 		}
 		response.Faults = append(response.Faults, leaderFault{name, reason})

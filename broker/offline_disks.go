@@ -73,7 +73,7 @@ func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID) {
 }
 
 func (b *Broker) withdrawnLogs() (logs []meta.LogID) {
-	if service := b.replication.Load(); service != nil && b.Image().Finalized(meta.FeatureDisks) {
+	if service := b.replication.Load(); service != nil {
 		service.Each(func(n *replication.Node) { logs = append(logs, n.Withdrawn()...) })
 	}
 	return logs
