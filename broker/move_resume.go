@@ -107,7 +107,7 @@ func (b *Broker) requestMove(store *engine.Engine, log *engine.Log, target engin
 	if err := store.MoveToDisk(log.ID(), target.Index); err != nil {
 		return err
 	}
-	if r.store == nil || !b.Image().Finalized(meta.FeatureDiskRecovery) {
+	if r.store == nil {
 		return nil
 	}
 	record, earlier := RequestedMove{Log: log.ID()}, r.moves[log.ID()]
