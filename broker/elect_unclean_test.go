@@ -3,8 +3,6 @@ package broker
 import (
 	"strings"
 	"testing"
-
-	"ringlog/meta"
 )
 
 func TestUncleanElectionPicksTheMostCompleteLog(t *testing.T) {
@@ -20,22 +18,6 @@ func TestUncleanElectionPicksTheMostCompleteLog(t *testing.T) {
 			if best := bestSurvivors(all)[PartitionName{}]; best.Broker != 1 || !strings.Contains(best.loss(), "brokers [3] cannot be opened") {
 				t.Errorf("%s: %s", name, best.loss())
 			}
-		}
-	}
-}
-
-func TestUncomparedSuccessorIsNotCalledComplete(t *testing.T) {
-	old := &meta.Partition{Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1}, ELR: []int32{2}, Unverified: []int32{2}}
-	for level, want := range map[meta.FeatureLevel]string{meta.LevelRecovery: "may be lost", meta.LevelMax: "has all committed records"} {
-		image := meta.NewImage()
-		for _, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.RaiseLevel{Level: level}, meta.StartBroker{ID: 2}} {
-			var err error
-			if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := describeSuccessor(image, old, &meta.Partition{Leader: 2}); !strings.Contains(got, want) {
-			t.Errorf("level %d: %s", level, got)
 		}
 	}
 }

@@ -59,19 +59,16 @@ func (b *Broker) Elect(ctx context.Context, names []PartitionName, unclean bool)
 			errs[i] = leaderFaultError{fmt.Sprintf("broker %d leads but %s; run ringlog cluster status for the remedy", p.Leader, reason), kind}
 		case p.Leader == old.Leader || faults[name] == "" || !unclean:
 		default:
-			errs[i], losses[i] = nil, describeSuccessor(before, old, p)
+			errs[i], losses[i] = nil, describeSuccessor(old, p)
 		}
 	}
 	return losses, errs
 }
 
-// describeSuccessor says what was lost when another election replaced the withdrawn leader of old, a partition of before.
-func describeSuccessor(before *meta.Image, old, p *meta.Partition) string {
-	switch {
-	case p.UncleanEpoch > old.LeaderEpoch:
+// describeSuccessor says what was lost when another election replaced the withdrawn leader of old.
+func describeSuccessor(old, p *meta.Partition) string {
+	if p.UncleanEpoch > old.LeaderEpoch {
 		return fmt.Sprintf("broker %d leads after another unclean election; records may be lost", p.Leader)
-	case !before.Finalized(meta.FeatureStepDown) && !before.MaySucceed(old, p.Leader): // an older elector ignores the failed log
-		return fmt.Sprintf("broker %d leads; records may be lost if its disk was restored", p.Leader)
 	}
 	return fmt.Sprintf("broker %d leads; it has all committed records", p.Leader)
 }
