@@ -2,11 +2,9 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"ringlog/meta"
-	"ringlog/record"
 )
 
 // Version returns the release of this broker, or "" if it is unknown.
@@ -30,22 +28,5 @@ func (b *Broker) FinalizeLevel(ctx context.Context, level meta.FeatureLevel, val
 		return nil
 	}
 	_, err := b.node.ProposeChange(ctx, meta.RaiseLevel{Level: level})
-	return err
-}
-
-// decompressedBytesMax bounds the records of a compressed batch. Releases without meta.FeatureLargeBatches cannot
-// compact or search one above record.DecompressedBytesMax.
-func (b *Broker) decompressedBytesMax() int64 {
-	if b.Image().Finalized(meta.FeatureLargeBatches) {
-		return record.DecompressedBytesLimit
-	}
-	return record.DecompressedBytesMax
-}
-
-// explainDecompression adds the remedy to an error that an unfinished upgrade causes.
-func (b *Broker) explainDecompression(err error) error {
-	if image := b.Image(); !image.Finalized(meta.FeatureLargeBatches) && errors.Is(err, record.ErrDecompressedTooLarge) {
-		return fmt.Errorf("%w (%s)", err, image.Explain(meta.FeatureLargeBatches))
-	}
 	return err
 }

@@ -218,7 +218,7 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			err = p.recompress(part)
 		}
 		if err != nil {
-			part.Err = p.broker.explainDecompression(err)
+			part.Err = err
 			if p.entered {
 				p.inPlace = 0 // a rejected batch may have used the whole budget
 			}
@@ -294,7 +294,7 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 			TimestampAfterMaxMillis:  config.TimestampAfterMaxMillis,
 			KeysRequired:             config.Compact,
 			ZstdRefused:              p.ZstdRefused,
-			DecompressedBytesMax:     p.broker.decompressedBytesMax(),
+			DecompressedBytesMax:     record.DecompressedBytesLimit,
 			DecompressedRecordMax:    config.DecompressedRecordMax,
 			IgnoreTimestampType:      !config.LogAppendTime,
 		}
