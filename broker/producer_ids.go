@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 
 	"ringlog/meta"
@@ -17,8 +16,6 @@ type producerIDs struct {
 	turn  chan struct{}
 	next  int64
 	limit int64 // exclusive
-	// unskipped says that startup could not skip ids, because the feature level was too low.
-	unskipped bool
 
 	// recovered are the ids that logs remember and the metadata had not given out when the broker started: an older copy of them
 	// was put back. A new producer under such an id would have its records taken for repeated ones.
@@ -47,7 +44,7 @@ func (b *Broker) RecoveredProducer(id int64) {
 func (p *producerIDs) begin(image *meta.Image) {
 	p.recovered.Lock()
 	defer p.recovered.Unlock()
-	p.recovered.from, p.unskipped = image.NextProducerID(), !image.Finalized(meta.FeatureRecovery)
+	p.recovered.from = image.NextProducerID()
 }
 
 func (p *producerIDs) isRecovered(id int64) bool {
@@ -93,9 +90,6 @@ func (p *producerIDs) allocate(ctx context.Context, b *Broker) error {
 		return err
 	}
 	block := result.(meta.AllocateProducerIDsResult)
-	if p.unskipped && len(b.UnlistedLogs()) > 0 { // their producers are unknown until they are adopted, and may have these ids
-		block.First += 1<<24 + rand.Int64N(1<<35) // below the ProducerIDFloor of any later recovery
-	}
 	p.next, p.limit = block.First, block.First+int64(block.Count)
 	return nil
 }
