@@ -44,7 +44,7 @@ func (c *call) describeControllers(image *meta.Image, response *kmsg.DescribeClu
 		if host, port, ok := peerAddress(m); ok {
 			response.Brokers = append(response.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: m.ID, Host: host, Port: int32(port)})
 		}
-		if m.ID == image.ControllerID && image.Finalized(meta.FeatureControllerSettings) { // else it may run an older release
+		if m.ID == image.ControllerID {
 			response.ControllerID = m.ID
 		}
 	}
