@@ -146,7 +146,7 @@ func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
 			return fmt.Errorf("%w: cannot check the salvage of broker %d; try again: %v", meta.ErrInvalidRequest, id, err)
 		case counts.Unresolved.Entries+counts.Lost.Entries+counts.Held > 0:
 			return fmt.Errorf("%w: broker %d has records that were set aside; replay or drop them first, see ringlog salvage list", meta.ErrInvalidRequest, id)
-		case counts.UnreadDisks > 0 && image.Finalized(meta.FeatureSalvage):
+		case counts.UnreadDisks > 0:
 			return fmt.Errorf("%w: broker %d cannot read a disk that may hold salvage; restart it with that disk, or give the disk up: stop the broker and repeat the command",
 				meta.ErrInvalidRequest, id)
 		case pending <= counts.Stuck:
