@@ -16,7 +16,6 @@ import (
 
 	"ringlog/broker"
 	"ringlog/buffer"
-	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
@@ -61,7 +60,6 @@ type rigNode struct {
 	leaseLost    atomic.Bool
 	leaseResumed atomic.Uint64
 	expiryPaused atomic.Bool
-	older        atomic.Bool  // it serves only the peer methods of the first feature level
 	observed     atomic.Int64 // calls that it has received for observations of lag
 	// These hold back its replication frames, the peer calls that it receives, and its metadata.
 	frames, calls, metadata valve
@@ -231,9 +229,6 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	other := n.rig.nodes[id]
 	if err := other.calls.wait(ctx); err != nil {
 		return nil, err
-	}
-	if other.older.Load() && !rpc.Supported(method, meta.LevelInitial) {
-		return nil, rpc.ErrUnsupported
 	}
 	if strings.HasPrefix(method, "lag.observe") {
 		other.observed.Add(1)

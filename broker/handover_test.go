@@ -262,12 +262,3 @@ func TestReassignmentCompletesWhenTheNextLeaderHasAllAcknowledgedRecords(t *test
 		c.expectBatches(c.nodes[2].fetch(0), 0)
 	})
 }
-
-func TestPreferredElectionWithALeaderOfAnOlderRelease(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
-		c.nodes[1].older.Store(true)
-		c.check(c.reassign(2, 1, 3))
-		c.check(c.nodes[3].ElectPreferred(c.Context(), []broker.PartitionName{firstOfOrders})[0])
-		c.expectLeader(2)
-	})
-}

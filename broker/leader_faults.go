@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"ringlog/broker/internal/node"
-	"ringlog/cluster/rpc"
 	"ringlog/engine"
 	"ringlog/meta"
 	"ringlog/replication"
@@ -100,7 +99,7 @@ func (b *Broker) leaderFaults(ctx context.Context, image *meta.Image, names []Pa
 	responses, failures := b.calls.leaderFaults.CallEach(ctx, leaders, request)
 	faults, silent = make(map[PartitionName]string), make(map[int32]error)
 	for _, leader := range leaders {
-		if err := failures[leader]; err != nil && !errors.Is(err, rpc.ErrUnsupported) {
+		if err := failures[leader]; err != nil {
 			silent[leader] = err
 		}
 		for _, fault := range responses[leader].Faults {

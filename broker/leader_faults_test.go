@@ -19,10 +19,9 @@ func TestElectionIsNeededUnlessTheLeaderCanServe(t *testing.T) {
 		prepare func(*clusterRig)
 		want    string // in the error, or "" if no election is needed
 	}{
-		"it works":                 {func(*clusterRig) {}, ""},
-		"it runs an older release": {func(c *clusterRig) { c.nodes[1].older.Store(true) }, ""},
-		"it does not respond":      {func(c *clusterRig) { c.nodes[1].calls.shut() }, "broker 1 leads but does not respond"},
-		"one follower is cut off":  {func(c *clusterRig) { c.reportUnreachable(2, 1) }, ""},
+		"it works":                {func(*clusterRig) {}, ""},
+		"it does not respond":     {func(c *clusterRig) { c.nodes[1].calls.shut() }, "broker 1 leads but does not respond"},
+		"one follower is cut off": {func(c *clusterRig) { c.reportUnreachable(2, 1) }, ""},
 		"all are cut from each other": {func(c *clusterRig) {
 			c.reportUnreachable(2, 1, 3)
 			c.reportUnreachable(3, 1, 2)

@@ -139,9 +139,8 @@ func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
 		counts, err := b.calls.salvageCounts.Call(ctx, id, struct{}{})
 		late := time.Now().After(deadline)
 		switch {
-		case errors.Is(err, rpc.ErrFenced), errors.Is(err, rpc.ErrUnsupported) && (pending == 0 || late):
+		case errors.Is(err, rpc.ErrFenced):
 			return nil
-		case errors.Is(err, rpc.ErrUnsupported):
 		case err != nil:
 			return fmt.Errorf("%w: cannot check the salvage of broker %d; try again: %v", meta.ErrInvalidRequest, id, err)
 		case counts.Unresolved.Entries+counts.Lost.Entries+counts.Held > 0:

@@ -140,8 +140,8 @@ func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartit
 	return b.queues.Redrive(ctx, groupID, queue.SharePartition(id), redrive)
 }
 
-// ExportQueue returns the stored progress of a share group for a mirror. It leaves out the partitions that an older
-// release leads, and the dead jobs of the topics that the user may not read.
+// ExportQueue returns the stored progress of a share group for a mirror. It leaves out the dead jobs of the
+// topics that the user may not read.
 func (b *Broker) ExportQueue(ctx context.Context, groupID string, mayRead func(topic string) bool) (map[meta.TopicID]queuetag.Exported, error) {
 	return b.queues.Export(ctx, groupID, mayRead)
 }

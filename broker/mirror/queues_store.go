@@ -2,12 +2,9 @@ package mirror
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
-	"ringlog/cluster/rpc"
 	"ringlog/group"
 	"ringlog/group/queuetag"
 	"ringlog/meta"
@@ -38,11 +35,7 @@ func (s *Service) sendQueue(ctx context.Context, queue group.MirrorShare) (group
 	if err != nil {
 		return group.ShareMirrored{}, err
 	}
-	result, err := s.queueCall.Call(ctx, coordinator.ID, queueRequest{s.broker.Image().Index, queue})
-	if errors.Is(err, rpc.ErrUnsupported) {
-		err = fmt.Errorf("upgrade broker %d, its coordinator: %w", coordinator.ID, err)
-	}
-	return result, err
+	return s.queueCall.Call(ctx, coordinator.ID, queueRequest{s.broker.Image().Index, queue})
 }
 
 // capQueue is capOffsets for a share group. It returns the partitions of each request.

@@ -143,7 +143,7 @@ func (l *lagLook) prefetch(ctx context.Context, groups []group.GroupPositions, u
 	}
 	for leader, positions := range byLeader {
 		for batch := range slices.Chunk(positions, lagPrefetchBatch) {
-			if err := l.prefetchFrom(ctx, leader, batch); err != nil { // release 50a6603 lacks the method
+			if err := l.prefetchFrom(ctx, leader, batch); err != nil {
 				l.unreachable[leader] = errors.Is(err, context.DeadlineExceeded)
 				break
 			}
@@ -252,7 +252,7 @@ func (w *Watch) serveVersions(context.Context, rpc.Raw) (rpc.Raw, error) {
 	return w.encodeLagVersions(), nil
 }
 
-// versionsOf asks a leader once per round. One that fails, or runs release 50a6603, has no versions.
+// versionsOf asks a leader once per round. One that fails has no versions.
 func (l *lagLook) versionsOf(ctx context.Context, leader int32) leaderVersions {
 	versions, asked := l.versions[leader]
 	if asked {

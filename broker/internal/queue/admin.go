@@ -362,7 +362,7 @@ func (s *Service) Export(ctx context.Context, groupID string, mayRead func(topic
 			}
 			if i < len(responses[leader]) {
 				exported[entry.Topic][entry.Partition] = responses[leader][i]
-			} else if !errors.Is(failures[leader], rpc.ErrUnsupported) {
+			} else {
 				exported[entry.Topic][entry.Partition] = queuetag.Progress{Error: fmt.Sprint("no response from its leader: ", failures[leader])}
 			}
 		}

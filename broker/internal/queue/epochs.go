@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -52,7 +51,7 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *s
 		} else if end < limit {
 			l.service.LimitedLogger.Warn("a queue position without a leader epoch goes back to records that may be newer than it",
 				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
-				"remedy", "to start elsewhere, stop the workers, upgrade all brokers and run ringlog queue reset")
+				"remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
 		}
 	}
 	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {
@@ -164,7 +163,7 @@ type sharePosition struct {
 	Offset    int64
 }
 
-// ResetEpochs asks the leaders for group.AlterShareOffsets.Epochs. A leader of an older release gives none.
+// ResetEpochs asks the leaders for group.AlterShareOffsets.Epochs.
 func (s *Service) ResetEpochs(ctx context.Context, offsets []group.ShareOffset) ([]int32, error) {
 	image, epochs, led := s.Image(), slices.Repeat([]int32{-1}, len(offsets)), map[int32][]int{}
 	for i, o := range offsets {
@@ -181,9 +180,6 @@ func (s *Service) ResetEpochs(ctx context.Context, offsets []group.ShareOffset) 
 		return s.calls.shareEpochs.Call(ctx, leader, request)
 	})
 	for leader, indexes := range led {
-		if errors.Is(failures[leader], rpc.ErrUnsupported) {
-			continue
-		}
 		if len(responses[leader]) != len(indexes) {
 			return nil, fmt.Errorf("%w: a reset needs the leader of each partition: %v", coord.ErrUnavailable, failures[leader])
 		}

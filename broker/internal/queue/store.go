@@ -51,7 +51,7 @@ type shareLoadResponse struct {
 	Defaults meta.QueueDefaults `json:",omitempty"`
 	Written  *share.Written     `json:"-"`
 	Added    bool
-	// MaybeLost says that the group may have had a position. Added is then set too, for a leader of an older release.
+	// MaybeLost says that the group may have had a position. Added is then set too.
 	MaybeLost bool `json:",omitempty"`
 	// NoGroup and Deposed are the final refusals.
 	NoGroup, Deposed bool

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker/tier"
-	"ringlog/cluster/rpc"
 	"ringlog/meta"
 )
 
@@ -41,7 +40,7 @@ func (s *Service) confirmOnFollowers(ctx context.Context, log meta.RemoteLog, fr
 		calls.Go(func() error {
 			request := confirmRequest{log.Topic, log.Partition, log.Version, from, to}
 			switch response, err := s.tierConfirm.Call(ctx, node, request); {
-			case err != nil && !errors.Is(err, rpc.ErrUnsupported):
+			case err != nil:
 				return fmt.Errorf("asking broker %d to check its store: %w", node, err)
 			case response.Waiting:
 				return fmt.Errorf("broker %d: %w", node, tier.ErrWaiting)
