@@ -120,8 +120,6 @@ func renewalDue(image *meta.Image, node int32, period, matching, unchanged time.
 	s := image.RemoteStore()
 	ownersPeriod := max(period, time.Duration(s.PeriodMillis)*time.Millisecond)
 	switch {
-	case !image.Allows(meta.FeatureStoreClaims):
-		return false
 	case holdsClaim(image, node):
 		return unchanged >= period
 	case changedAddresses(image):

@@ -47,7 +47,7 @@ func TestOneMissingSegmentCostsOnlyItself(t *testing.T) {
 
 func TestDeleteRecordsBeforeTheFirstClaimDoesNotPreventIt(t *testing.T) {
 	r := newUnstartedRig(t)
-	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery, Generation: [16]byte{1}})) // as at founding
+	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelFloor, Generation: [16]byte{1}})) // as at founding
 	r.check(r.apply(meta.JoinCluster{ID: 1, PeerAddress: "h:2", Voters: 1}))
 	r.launch()
 	r.produce(8)
@@ -175,9 +175,8 @@ func TestConsentToLossIsForOneAttempt(t *testing.T) {
 }
 
 func TestUpgradeAdoptsAStoreThatLacksASegment(t *testing.T) {
-	r := newInitialRig(t).withRemoteSegment().withCopyInBothTiers()
+	r := newRig(t).withRemoteSegment().withCopyInBothTiers().unclaimed()
 	r.check(os.Remove(r.object(".segment", 1)))
-	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
 	r.expectMismatch(nil)
 	r.expect(0, 12)
 }

@@ -92,11 +92,7 @@ func (o *owner) delayDeletions(ctx context.Context) error {
 	if s := o.options.Image().RemoteStore(); s.Claimed() && len(nonces) > 0 {
 		nonces = append(nonces, s.Claim.Nonce) // see mayBeOriginal
 	}
-	if o.place.elsewhere { // at level 1, where a hold of catalogues would hide that the original is outdated
-		err = o.addEndlessDelay(ctx, nonces)
-	} else {
-		err = o.addDelay(ctx, nonces, ordinary...)
-	}
+	err = o.addDelay(ctx, nonces, ordinary...)
 	o.place.settled = err == nil
 	return err
 }
@@ -164,7 +160,7 @@ func (t *Tier) addEndlessDelay(ctx context.Context, nonces []uint64) error {
 
 func (t *Tier) putDelay(ctx context.Context, untilMillis int64, reason holdReason, nonces []uint64, ordinary ...retention) error {
 	name := func(bytes int) string { return fmt.Sprintf(delayName, untilMillis, rand.Uint64(), bytes) }
-	return t.putHold(ctx, name, t.claimAndDelayVersion(), hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)}, ordinary...)
+	return t.putHold(ctx, name, retentionVersion, hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)}, ordinary...)
 }
 
 func noncesOf(segments []objectID) (nonces []uint64) {

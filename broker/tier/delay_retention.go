@@ -17,7 +17,7 @@ import (
 // A clone may have started with another configuration file. So each claim records the default retention, and a broker
 // that starts with a shorter one lists nothing.
 //
-// Until meta.FeatureHoldRetention is finalized, neither list is stored. A leader then uses the retention with which it
+// Objects from below feature level 4 have neither list. A leader then uses the retention with which it
 // started itself, unless the delay is older than that start: a user may have shortened the retention in between.
 
 // retention is a stored rule. A negative limit is none. Topic is zero for the default.
@@ -64,18 +64,7 @@ func (t *Tier) placedSinceStart(untilMillis int64) bool {
 	return untilMillis != endless && untilMillis-deletionDelay.Milliseconds() >= t.startMillis
 }
 
-// claimAndDelayVersion returns the format in which those objects are written.
-func (t *Tier) claimAndDelayVersion() uint32 {
-	if t.options.Image().Finalized(meta.FeatureHoldRetention) {
-		return retentionVersion
-	}
-	return formatVersion
-}
-
 func (t *Tier) claimFrame(key string) []byte {
-	if t.claimAndDelayVersion() == formatVersion {
-		return sealFrame(key, newFrame())
-	}
 	return sealFrame(key, appendList(newFrameOf(retentionVersion), []retention{retentionOf(meta.TopicID{}, t.options.DefaultConfig())}))
 }
 

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,14 +11,6 @@ import (
 
 	"ringlog/meta"
 )
-
-func newRetentionRig(t *testing.T) *rig {
-	r := newUnstartedRig(t)
-	r.check(r.apply(meta.RaiseLevel{Level: meta.FeatureHoldRetention.Level()}))
-	r.launch()
-	r.pass(time.Minute)
-	return r
-}
 
 func (r *rig) configOf(topic *meta.Topic) meta.TopicConfig {
 	if topic.ID == (meta.TopicID{}) {
@@ -35,13 +28,13 @@ func (r *rig) expectKept(segments int, reported bool) {
 }
 
 func TestOrdinaryExpiryGoesOnAfterAReboot(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r.config.RetentionMillis = time.Hour.Milliseconds()
 		r = r.cloneAt(2, 0)
 		r.expectKept(1, false)
 		r.mountedAt(2, 2*time.Hour).expectKept(0, false)
 	})
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r.config.RetentionBytes = r.remote().Bytes
 		r = r.cloneAt(2, 0)
 		r.produce(4)
@@ -62,43 +55,49 @@ func TestDelayKeepsAndReportsWhatAUserDeletes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, start := range []func(*testing.T) *rig{newRig, newRetentionRig} {
-				r := start(t).withRemoteSegment()
-				r.config.RetentionMillis = time.Hour.Milliseconds()
-				r = r.cloneAt(2, 0)
-				act(r)
-				r.expectKept(1, true)
-				r = r.cloneAt(2, time.Second)
-				r.expectKept(1, true)
-				r.check(r.Release(t.Context()))
-				r.expectKept(0, false)
-			}
+			r := newRig(t).withRemoteSegment()
+			r.config.RetentionMillis = time.Hour.Milliseconds()
+			r = r.cloneAt(2, 0)
+			act(r)
+			r.expectKept(1, true)
+			r = r.cloneAt(2, time.Second)
+			r.expectKept(1, true)
+			r.check(r.Release(t.Context()))
+			r.expectKept(0, false)
 		})
 	}
 }
 
 func TestSecondRebootDoesNotMakeAShorterRetentionOrdinary(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r = r.cloneAt(2, 0)
 		r.config.RetentionMillis = 1
 		r.cloneAt(3, time.Second).expectKept(1, true)
 	})
 }
 
+// withOldDelay rewrites the delay as it was stored below feature level 4.
+func (r *rig) withOldDelay() *rig {
+	d := must(r.loadHolds(r.t.Context())).delays[0]
+	r.check(r.store.Delete(r.t.Context(), d.object))
+	name := func(bytes int) string { return fmt.Sprintf(delayName, d.untilMillis, 1, bytes) }
+	r.check(r.putHold(r.t.Context(), name, formatVersion, hold{reasons: []holdReason{heldForRestart}, nonces: d.nonces}))
+	return r
+}
+
 func TestExpiryAfterALaterRestartNeedsTheStoredRetention(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	rebooted := func() *rig {
+		r := newRig(t).withRemoteSegment()
 		r.config.RetentionMillis = time.Hour.Milliseconds()
-		r = r.cloneAt(2, 0).cloneAt(2, 2*time.Hour)
-		if r.image.Finalized(meta.FeatureHoldRetention) {
-			r.expectKept(0, false)
-		} else {
-			r.expectKept(1, true)
-		}
-	})
+		return r.cloneAt(2, 0)
+	}
+	rebooted().cloneAt(2, 2*time.Hour).expectKept(0, false)
+	rebooted().withOldDelay().cloneAt(2, 2*time.Hour).expectKept(1, true)
+	rebooted().withOldDelay().mountedAt(2, 2*time.Hour).expectKept(0, false)
 }
 
 func TestEndlessDelayLetsNothingExpire(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r.config.RetentionMillis = time.Hour.Milliseconds()
 		r = r.cloneAt(2, 0)
 		r.check(r.addEndlessDelay(t.Context(), []uint64{r.segments()[0].Nonce}))
@@ -108,35 +107,15 @@ func TestEndlessDelayLetsNothingExpire(t *testing.T) {
 	})
 }
 
-func TestLevel3WritesTheReleasedClaimAndDelay(t *testing.T) {
-	r := newRig(t).withRemoteSegment()
-	r.check(r.apply(meta.RaiseLevel{Level: 3}))
-	r.config.RetentionMillis = time.Hour.Milliseconds()
-	r = r.cloneAt(2, 0)
-	const header = "RLrm\x01\x00\x00\x00"
-	d := must(r.loadHolds(t.Context())).delays[0]
-	for key, want := range map[string][]byte{
-		r.claimKey(r.image.RemoteStore().Claim): []byte(header),
-		d.object.Key:                            appendList(appendList(appendList([]byte(header), []holdReason{heldForRestart}), d.nonces), []setAside{}),
-	} {
-		if got := must(os.ReadFile(filepath.Join(r.store.dir, key))); !bytes.Equal(got, sealFrame(key, want)) {
-			t.Errorf("%s is %x, want %x and a checksum", key, got, want)
-		}
-	}
-	if r.mountedAt(2, 2*time.Hour).expectKept(0, false); r.image.Level() != 3 {
-		t.Errorf("the level is %d", r.image.Level())
-	}
-}
-
 func TestShorterDefaultRetentionAtTheStartIsNotOrdinary(t *testing.T) {
-	r := newRetentionRig(t).withRemoteSegment()
+	r := newRig(t).withRemoteSegment()
 	r.config.RetentionMillis = 1
 	r.defaults = r.config
 	r.cloneAt(2, 0).expectKept(1, true)
 }
 
 func TestOrdinaryExpiryGoesOnAfterTheClaimOfAnOlderRelease(t *testing.T) {
-	r := newRetentionRig(t).withRemoteSegment()
+	r := newRig(t).withRemoteSegment()
 	key := r.claimKey(r.image.RemoteStore().Claim)
 	r.check(os.WriteFile(filepath.Join(r.store.dir, key), sealFrame(key, newFrame()), 0o600))
 	r.config.RetentionMillis = 1
@@ -155,7 +134,7 @@ func TestDelayIsAnnouncedBeforeItIsStored(t *testing.T) {
 
 func TestRetentionFormatsAreStable(t *testing.T) {
 	const fixture = "testdata/retention-2"
-	r, want := newRetentionRig(t), retention{topicID, 2, 3, true}
+	r, want := newRig(t), retention{topicID, 2, 3, true}
 	r.store.mount(must(filepath.Abs(fixture)))
 	key := r.claimKey(meta.StoreClaim{Sequence: 1, Nonce: 1})
 	if *rewrite {

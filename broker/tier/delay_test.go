@@ -36,7 +36,7 @@ func TestOriginalGetsItsRecordsBackFromAnIdenticalClone(t *testing.T) {
 	for name, act := range destructive {
 		for original, mount := range map[string]uint64{"with markers": 1, "of an older release": 0} {
 			t.Run(name+" "+original, func(t *testing.T) {
-				atEachLevel(t, func(r *rig) {
+				withUpload(t, func(r *rig) {
 					if mount != 0 {
 						r.mountedAt(mount, 0).check(r.Release(t.Context()))
 					}
@@ -48,9 +48,6 @@ func TestOriginalGetsItsRecordsBackFromAnIdenticalClone(t *testing.T) {
 					r.restart(1)
 					if err := r.round().run(t.Context()); err == nil {
 						r.t.Error("the original noticed nothing")
-					}
-					if r.image.Clustered() {
-						r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
 					}
 					if name == "upload" {
 						r.take(meta.TakeoverIfComplete)
@@ -64,31 +61,24 @@ func TestOriginalGetsItsRecordsBackFromAnIdenticalClone(t *testing.T) {
 	}
 }
 
-// Without a claim or a shared catalogue, neither cluster notices the other.
-func TestRehearsalKeepsTheFirstUploadOfARunningOriginalAtLevel1(t *testing.T) {
+func TestCloneKeepsTheFirstUploadOfAnOriginalWithoutAClaim(t *testing.T) {
 	for name, act := range destructive {
-		for _, finalize := range []bool{false, true} {
-			r := newInitialRig(t)
-			r.check(r.apply(meta.ChangeRemoteLog{LeaderEpoch: r.round().leaderEpoch(), Log: meta.RemoteLog{Topic: topicID, Version: 1}}))
-			c := r.cloneAt(2, 0)
-			c.upkeep()
-			r.withRemoteSegment()
-			if finalize {
-				c.check(c.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
-				c.at(1)
-			}
-			act(c)
-			c.upkeep()
-			r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
-			if r.take(meta.TakeoverAcceptingLoss); len(r.exported()) < 4 || name == "upload" && len(r.exported()) != 8 {
-				t.Errorf("%s, finalized %v: exported %v", name, finalize, r.exported())
-			}
+		r := newRig(t)
+		r.check(r.apply(meta.ChangeRemoteLog{LeaderEpoch: r.round().leaderEpoch(), Log: meta.RemoteLog{Topic: topicID, Version: 1}}))
+		c := r.backUp()
+		r.withRemoteSegment().unclaimed().pass(0)
+		c.check(c.commitStore(t.Context(), meta.RemoteStore{Version: c.image.RemoteStore().Version}))
+		c = c.cloneAt(2, 0)
+		act(c)
+		c.upkeep()
+		if r.take(meta.TakeoverAcceptingLoss); len(r.exported()) < 4 || name == "upload" && len(r.exported()) != 8 {
+			t.Errorf("%s: exported %v", name, r.exported())
 		}
 	}
 }
 
 func TestFrequentMovesRaiseNoAlarmAndKeepNothingForEver(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		for day := range 20 {
 			r = r.cloneAt(uint64(day+2), time.Duration(day)*24*time.Hour)
 			end := int64(len(r.local))
@@ -107,7 +97,7 @@ func TestFrequentMovesRaiseNoAlarmAndKeepNothingForEver(t *testing.T) {
 }
 
 func TestRestartOnTheSameMountDelaysNothing(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r.mountedAt(1, 0).check(r.Release(t.Context()))
 		r = r.cloneAt(1, 0)
 		r.config.RetentionMillis = 1
@@ -130,18 +120,6 @@ func TestDelayOfADeletedTopicEndsOnlyByTheAgreedTime(t *testing.T) {
 	}
 }
 
-func TestDelayOfTheLastTieredTopicEndsAtLevel1(t *testing.T) {
-	r := newInitialRig(t).withRemoteSegment().cloneAt(2, 0)
-	destructive["delete"](r)
-	r.check(r.purgeTopic(t.Context(), r.remote(), true))
-	if r.mountedAt(2, deletionDelay).storedSegments() != 0 {
-		t.Errorf("objects %v", r.objects())
-	}
-	if r.check(r.purgeTopic(t.Context(), r.remote(), true)); r.image.UsesRemoteStore() {
-		t.Error("the remote log is left")
-	}
-}
-
 func TestDelayFromAWrongClockIsReported(t *testing.T) {
 	r := newRig(t).withRemoteSegment().cloneAt(2, 10*deletionDelay)
 	if held, _ := r.mountedAt(2, 0).Holding(); !held {
@@ -149,8 +127,8 @@ func TestDelayFromAWrongClockIsReported(t *testing.T) {
 	}
 }
 
-func TestDelayAtLevel1WaitsForTheRightStore(t *testing.T) {
-	r := newInitialRig(t).withRemoteSegment()
+func TestDelayOfAnUnclaimedStoreWaitsForTheRightOne(t *testing.T) {
+	r := newRig(t).withRemoteSegment().unclaimed()
 	right := r.store.dir
 	r.store.mount(t.TempDir())
 	c := r.cloneAt(2, 0)
@@ -180,7 +158,7 @@ func TestInterruptedUploadOfAMovedBrokerIsNotSetAside(t *testing.T) {
 
 func TestDelayNameIsStable(t *testing.T) {
 	r := newRig(t).withRemoteSegment().cloneAt(2, 0)
-	for _, pattern := range []string{"delay-00000000000604801000-????????????????-41", "mount-1-0000000000000002", "place-1-0000000000000001"} {
+	for _, pattern := range []string{"delay-00000000000604801000-????????????????-45", "mount-1-0000000000000002", "place-1-0000000000000001"} {
 		if len(must(filepath.Glob(filepath.Join(r.store.dir, r.claimPrefix(), pattern)))) != 1 {
 			t.Errorf("no %s in %v", pattern, r.objects())
 		}

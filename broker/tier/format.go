@@ -19,7 +19,7 @@ const (
 	formatVersion = 1
 	frameBytes    = 12 // magic, version and checksum
 	countBytes    = 4
-	// retentionVersion adds a list to claims and delays. It needs meta.FeatureHoldRetention.
+	// retentionVersion adds a list to claims and delays.
 	retentionVersion = 2
 	// blockBytes is the unit of downloads, checksums and caching. Only a single batch makes a larger block.
 	blockBytes = 1 << 20

@@ -385,19 +385,9 @@ func TestOnlyAStoredPendingClaimIsConfirmed(t *testing.T) {
 }
 
 func TestUnclaimedStoreIsWatchedBeforeAdoption(t *testing.T) {
-	r := newInitialRig(t).withRemoteSegment()
-	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
+	r := newRig(t).withRemoteSegment().unclaimed()
 	r.restart(1)
 	r.expectNoChange(ErrWaiting)
-}
-
-func TestLevelOneWritesNoClaim(t *testing.T) {
-	r := newInitialRig(t)
-	r.options.CommitStore = func(context.Context, meta.ChangeRemoteStore) error {
-		t.Error("a gated command was proposed")
-		return nil
-	}
-	r.pass(time.Hour)
 }
 
 func TestDirectoryThatDisappearsIsNotCreatedAgain(t *testing.T) {

@@ -90,7 +90,7 @@ func TestCopyOfAStoppedOriginalDeletesNothingOfIt(t *testing.T) {
 }
 
 func TestRestartInPlaceHoldsNothing(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r = r.at(1).copyAt(1)
 		r.config.RetentionMillis = 1
 		if r.expect(4, 4); len(must(r.store.List(t.Context(), r.topicPrefix(topicID)))) > 0 {
@@ -99,33 +99,20 @@ func TestRestartInPlaceHoldsNothing(t *testing.T) {
 	})
 }
 
-func TestCopyAtLevel1OnlyReads(t *testing.T) {
+func TestCopyOfAnUnclaimedStoreKeepsTheOriginalsRecords(t *testing.T) {
 	for name, act := range destructive {
 		t.Run(name, func(t *testing.T) {
-			r := newInitialRig(t).withRemoteSegment().at(1)
+			r := newRig(t).withRemoteSegment().at(1).unclaimed()
 			c := r.copyAt(2)
 			act(c)
-			c.expectNoChange(errMoved)
-			c.check(c.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
 			c.at(2).upkeep()
 			r.expectMismatch(errOtherOwner)
-			r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
 			if rejection := r.take(meta.TakeoverIfComplete); rejection != "" {
 				t.Fatal(rejection)
 			}
 			r.expect(0, 4)
 		})
 	}
-}
-
-func TestReplacedBrokerAtLevel1ResumesAfterAPeersCommit(t *testing.T) {
-	peer := newInitialRig(t).withRemoteSegment().at(1)
-	r := peer.copyAt(2)
-	peer.produce(4)
-	peer.expect(0, 8)
-	r.image = peer.image
-	r.expectMismatch(nil)
-	r.copyAt(2).expectMismatch(nil)
 }
 
 func TestOriginalTakesTheStoreFromACopyThatUploadedFirst(t *testing.T) {
@@ -233,13 +220,14 @@ func TestDivergedRemoteRecordsAreSetAside(t *testing.T) {
 	r.expectReleased()
 }
 
-func TestRollbackAtLevel1SetsAsideTheNextCommit(t *testing.T) {
-	r := newInitialRig(t)
+func TestRollbackWithoutAClaimSetsAsideTheNextCommit(t *testing.T) {
+	r := newRig(t)
 	var backup *meta.Image
 	r.store.before(".segment", func() { backup = r.image })
 	r.withRemoteSegment()
 	r.image, r.local, r.start = backup, nil, 0
-	r.restart(1)
+	r.unclaimed().restart(1)
+	r.pass(time.Minute)
 	first := r.round()
 	first.unchecked = true
 	if r.check(first.run(t.Context())); len(r.exported()) != 4 {

@@ -52,7 +52,7 @@ func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
 func (o *owner) step(ctx context.Context, now time.Time) {
 	defer o.noteSuperseded(now)
 	fresh := o.mayAcceptLoss || o.options.Image().RemoteStore().Takeover != meta.TakeoverAcceptingLoss
-	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
+	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() {
 		o.watchUnusedStore(ctx, now)
 		return
 	}
@@ -127,9 +127,6 @@ func (o *owner) survey(ctx context.Context, now time.Time) (*meta.Image, []meta.
 	o.delayDue.Store(o.expectsDelay(image))
 	if err = cmp.Or(err, holdsErr); err == nil {
 		err = o.checkUnknownSegments(ctx, image, now)
-	}
-	if err == nil {
-		err = o.checkPlace(ctx, image)
 	}
 	return image, found, err
 }
@@ -303,7 +300,7 @@ func (t *Tier) writable() error {
 	t.mu.Lock()
 	err := t.storeErr
 	t.mu.Unlock()
-	if image := t.options.Image(); err == nil && image.Allows(meta.FeatureStoreClaims) && !holdsClaim(image, t.options.NodeID) {
+	if err == nil && !holdsClaim(t.options.Image(), t.options.NodeID) {
 		return ErrWaiting
 	}
 	return err

@@ -16,8 +16,6 @@ import (
 // markers in the store. Another place proves that the directory was copied, and the same mount proves that it was not.
 // Between the two, the site (site.go) says whether a block-level clone is probable.
 
-var errMoved = fmt.Errorf("%w: this broker's data directory was copied or replaced since it used the store; if the original is gone for good, run ringlog cluster upgrade finalize", errMismatch)
-
 // marker is what the store has of one kind of a broker's markers.
 type marker struct {
 	// key is that of this process's marker, or empty if it has none. marked says that the store has it.
@@ -39,8 +37,6 @@ type place struct {
 	takenSince time.Time
 	// settled says that this process needs no further delay.
 	settled bool
-	// logs are the remote logs when the process first found other markers.
-	logs []*meta.RemoteLog
 }
 
 func (t *Tier) findMarker(listing []objstore.Object, kind, name string) (m marker) {
@@ -86,40 +82,12 @@ func (o *owner) notePlaces(image *meta.Image, listing []objstore.Object) {
 			return ok && here.suggestsClone(before)
 		})
 	}
-	if p.moved() && p.logs == nil {
-		p.logs = append([]*meta.RemoteLog{}, image.RemoteLogs()...)
-	}
 }
 
 func (p *place) moved() bool { return p.directory.replaced() }
 
 // stayed reports whether the directory is known to be the one that last used the store.
 func (p *place) stayed() bool { return p.mount.marked && !p.site.replaced() }
-
-// vouchedFor reports whether the cluster has committed an upload or deletion since this broker found that it has moved.
-// Another broker must have made it, which has not moved, so only this one was restored or replaced.
-func (p *place) vouchedFor(image *meta.Image) bool {
-	before := make(map[partitionKey]uint64, len(p.logs))
-	for _, log := range p.logs {
-		before[partitionKey{log.Topic, log.Partition}] = log.Version
-	}
-	return slices.ContainsFunc(image.RemoteLogs(), func(log *meta.RemoteLog) bool { return log.Version > before[partitionKey{log.Topic, log.Partition}] })
-}
-
-// checkPlace keeps a broker that may be a copy from harming a store that has no claims to protect it.
-func (o *owner) checkPlace(ctx context.Context, image *meta.Image) error {
-	switch {
-	case image.Allows(meta.FeatureStoreClaims):
-		return nil
-	case o.place.moved() && !o.place.vouchedFor(image):
-		return errMoved
-	case !o.place.settled && !o.place.stayed():
-		if err := o.checkWitnesses(ctx, image); err != nil { // the delay must go to the right store
-			return err
-		}
-	}
-	return o.delayDeletions(ctx)
-}
 
 // protectOriginal precedes the confirmation of a claim. Without one of its own, a broker may run on a copy of the owner's disks.
 func (o *owner) protectOriginal(ctx context.Context, image *meta.Image) error {
@@ -162,6 +130,5 @@ func (o *owner) markPlace(ctx context.Context) error {
 			}
 		}
 	}
-	p.logs = nil
 	return o.deleteAll(ctx, slices.Concat(p.directory.others, p.mount.others, p.site.others))
 }

@@ -89,7 +89,7 @@ func (r *rig) settledAt(w whereabouts) *rig {
 var elsewhere = whereabouts{"test", "m2", "10.0.0.2", 9092}
 
 func TestProbableCloneHoldsForGood(t *testing.T) {
-	atEachLevel(t, func(r *rig) { r.settledAt(home).startAt(2, elsewhere).expectAfterTheDelay(true) })
+	withUpload(t, func(r *rig) { r.settledAt(home).startAt(2, elsewhere).expectAfterTheDelay(true) })
 }
 
 func TestOriginalTakesItsStoreBackFromAProbableCloneWithoutLoss(t *testing.T) {
@@ -104,13 +104,13 @@ func TestOriginalTakesItsStoreBackFromAProbableCloneWithoutLoss(t *testing.T) {
 }
 
 func TestRescheduledBrokerFreesSpace(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r.settledAt(home).startAt(2, whereabouts{"kafka-0", "m2", "10.0.0.2", 9092}).expectAfterTheDelay(false)
 	})
 }
 
 func TestAnotherSiteOnTheSameMountOnlyDelays(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		c := r.settledAt(home).startAt(1, elsewhere)
 		if reasons := must(c.Held(t.Context())).Reasons; !slices.Equal(reasons, []string{"restart"}) {
 			r.t.Errorf("reasons %v", reasons)
@@ -124,7 +124,7 @@ func TestCopyOfAnOlderReleaseAtOtherAddressesHoldsForGood(t *testing.T) {
 }
 
 func TestReturningOriginalStopsTheDeletionsOfAnIdenticalClone(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r = r.settledAt(home)
 		c := r.startAt(2, home)
 		c.produce(4)

@@ -43,21 +43,16 @@ func (s *swappableStore) Put(ctx context.Context, key string, body io.Reader) er
 	return err
 }
 
-// newInitialRig is a member of a cluster at feature level 1.
-func newInitialRig(t *testing.T) *rig {
-	r := newUnstartedRig(t)
-	r.check(r.apply(meta.JoinCluster{ID: 1, PeerAddress: "h:2", Voters: 1}))
+// unclaimed leaves the store and the metadata as feature level 1 did, and starts a process that has not checked them.
+func (r *rig) unclaimed() *rig {
+	r.check(os.Remove(filepath.Join(r.store.dir, r.claimKey(r.image.RemoteStore().Claim))))
+	r.check(r.commitStore(r.t.Context(), meta.RemoteStore{Version: r.image.RemoteStore().Version}))
 	r.launch()
-	r.pass(time.Minute)
 	return r
 }
 
-// atEachLevel runs a test on a leader that has uploaded and deleted its first segment.
-func atEachLevel(t *testing.T, test func(*rig)) {
-	for name, start := range map[string]func(*testing.T) *rig{"level 1": newInitialRig, "level 2": newRig, "level 4": newRetentionRig} {
-		t.Run(name, func(t *testing.T) { test(start(t).withRemoteSegment()) })
-	}
-}
+// withUpload runs a test on a leader that has uploaded and deleted its first segment.
+func withUpload(t *testing.T, test func(*rig)) { test(newRig(t).withRemoteSegment()) }
 
 func (r *rig) withRemoteSegment() *rig {
 	r.config.Tier.LocalBytes = 0

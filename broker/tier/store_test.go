@@ -17,7 +17,7 @@ func TestWrongStoreChangesNothingUntilTheRightOneReturns(t *testing.T) {
 	for _, wrong := range []string{"empty", "absent", "older"} {
 		for _, when := range []string{"unnoticed", "noticed", "at startup"} {
 			t.Run(wrong+" "+when, func(t *testing.T) {
-				atEachLevel(t, func(r *rig) {
+				withUpload(t, func(r *rig) {
 					right := r.store.dir
 					dir := map[string]string{"empty": t.TempDir(), "absent": filepath.Join(t.TempDir(), "gone"), "older": r.copyStore()}[wrong]
 					r.pass(time.Minute)
@@ -46,7 +46,7 @@ func TestWrongStoreChangesNothingUntilTheRightOneReturns(t *testing.T) {
 }
 
 func TestFirstUploadOfAPartitionNeedsTheRightStore(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		r.createTopic("u", meta.TopicID{2})
 		r.store.mount(r.t.TempDir())
 		other := r.round()
@@ -60,7 +60,7 @@ func TestFirstUploadOfAPartitionNeedsTheRightStore(t *testing.T) {
 
 func TestStoreSwappedDuringACommit(t *testing.T) {
 	for _, comesBack := range []bool{false, true} {
-		atEachLevel(t, func(r *rig) {
+		withUpload(t, func(r *rig) {
 			right := r.store.dir
 			r.store.before(".catalogue", func() { r.store.mount(r.t.TempDir()) })
 			if comesBack {
@@ -77,7 +77,7 @@ func TestStoreSwappedDuringACommit(t *testing.T) {
 }
 
 func TestSegmentThatWentToAnotherStoreIsUploadedAgain(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		right := r.store.dir
 		r.store.before(".segment", func() { r.store.mount(r.t.TempDir()) })
 		r.store.afterPut = once(".segment", func() { r.store.mount(right) })
@@ -99,7 +99,7 @@ func (r *rig) withCopyInBothTiers() *rig {
 }
 
 func TestLeaderKeepsSegmentsThatItCannotFindRemotely(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withUpload(t, func(r *rig) {
 		right := r.withCopyInBothTiers().store.dir
 		r.store.mount(r.t.TempDir())
 		r.expectNoChange(errMismatch)
@@ -128,38 +128,36 @@ func (r *rig) trim(offset int64) {
 }
 
 func TestFollowerDeletesOnlyWhatItFinds(t *testing.T) {
-	for _, start := range []func(*testing.T) *rig{newInitialRig, newRig} {
-		synctest.Test(t, func(t *testing.T) {
-			r := start(t).withRemoteSegment().withCopyInBothTiers()
-			expect := func(from, to, want int64) {
-				t.Helper()
-				<-time.After(2 * confirmationLife)
-				r.DeleteLimit(r.remote(), from, to)
-				synctest.Wait()
-				if got := r.DeleteLimit(r.remote(), from, to); got != want {
-					t.Errorf("of [%d, %d), the follower may delete up to %d, want %d", from, to, got, want)
-				}
-				synctest.Wait()
-			}
-			expect(0, 8, 8)
-			expect(0, 16, 12)
-			expect(12, 16, 12)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t).withRemoteSegment().withCopyInBothTiers()
+		expect := func(from, to, want int64) {
+			t.Helper()
 			<-time.After(2 * confirmationLife)
-			r.DeleteLimit(r.remote(), 0, 12)
-			if synctest.Wait(); r.DeleteLimit(r.remote(), 0, 4) != 4 {
-				t.Error("the follower may delete more than a new leader has")
+			r.DeleteLimit(r.remote(), from, to)
+			synctest.Wait()
+			if got := r.DeleteLimit(r.remote(), from, to); got != want {
+				t.Errorf("of [%d, %d), the follower may delete up to %d, want %d", from, to, got, want)
 			}
-			r.DeleteLimit(r.remote(), 8, 12)
-			if synctest.Wait(); r.DeleteLimit(r.remote(), 0, 12) != 0 {
-				t.Error("a check of later offsets allowed the deletion of earlier ones")
-			}
-			r.check(os.Truncate(r.object(".segment", 1), 10))
-			expect(0, 12, 4)
-			r.store.mount(t.TempDir())
-			expect(0, 12, 0)
-			r.expectMismatch(errMismatch)
-		})
-	}
+			synctest.Wait()
+		}
+		expect(0, 8, 8)
+		expect(0, 16, 12)
+		expect(12, 16, 12)
+		<-time.After(2 * confirmationLife)
+		r.DeleteLimit(r.remote(), 0, 12)
+		if synctest.Wait(); r.DeleteLimit(r.remote(), 0, 4) != 4 {
+			t.Error("the follower may delete more than a new leader has")
+		}
+		r.DeleteLimit(r.remote(), 8, 12)
+		if synctest.Wait(); r.DeleteLimit(r.remote(), 0, 12) != 0 {
+			t.Error("a check of later offsets allowed the deletion of earlier ones")
+		}
+		r.check(os.Truncate(r.object(".segment", 1), 10))
+		expect(0, 12, 4)
+		r.store.mount(t.TempDir())
+		expect(0, 12, 0)
+		r.expectMismatch(errMismatch)
+	})
 }
 
 // destructive lists what makes a broker delete objects.
@@ -173,7 +171,7 @@ var destructive = map[string]func(*rig){
 func TestOutdatedCopyChangesNothing(t *testing.T) {
 	for name, act := range destructive {
 		t.Run(name, func(t *testing.T) {
-			atEachLevel(t, func(r *rig) {
+			withUpload(t, func(r *rig) {
 				c := r.backUp()
 				r.pass(time.Minute)
 				r.produce(4)
@@ -303,7 +301,7 @@ func TestOtherGenerationWaitsForATakeover(t *testing.T) {
 			r.check(os.RemoveAll(filepath.Join(r.store.dir, r.claimPrefix())))
 			r.check(r.commitStore(t.Context(), meta.RemoteStore{Version: r.image.RemoteStore().Version}))
 		}
-		r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery, Generation: [16]byte{1}}))
+		r.check(r.apply(meta.RaiseLevel{Level: meta.LevelFloor, Generation: [16]byte{1}}))
 		r.restart(1)
 		r.produce(4)
 		r.expectMismatch(errRecovered)
@@ -322,10 +320,9 @@ func TestUpgradeAdoptsOnlyAStoreWithTheCommittedCatalogues(t *testing.T) {
 			r.check(os.WriteFile(filepath.Join(r.store.dir, r.catalogueKey(meta.RemoteLog{Topic: topicID, Version: 99})), nil, 0o600))
 		},
 	} {
-		r := newInitialRig(t).withRemoteSegment().withCopyInBothTiers()
+		r := newRig(t).withRemoteSegment().withCopyInBothTiers().unclaimed()
 		right := r.copyStore()
 		damage(r)
-		r.check(r.apply(meta.RaiseLevel{Level: meta.LevelRecovery}))
 		r.expectMismatch(errMismatch)
 		if r.pass(0); r.image.RemoteStore().Claimed() || r.Mismatch() == nil {
 			t.Errorf("%s: %+v, %v", name, r.image.RemoteStore(), r.Mismatch())
@@ -337,12 +334,12 @@ func TestUpgradeAdoptsOnlyAStoreWithTheCommittedCatalogues(t *testing.T) {
 	}
 }
 
-func TestBrokerWithoutTieredTopicsKeepsItsLevel(t *testing.T) {
+func TestUnusedStoreIsNotClaimed(t *testing.T) {
 	r := newUnstartedRig(t)
 	r.check(r.apply(meta.DeleteTopics{IDs: []meta.TopicID{topicID}}))
 	r.launch()
-	if r.pass(time.Hour); r.image.Level() != meta.LevelInitial || len(r.objects()) > 0 {
-		t.Errorf("level %d, objects %v", r.image.Level(), r.objects())
+	if r.pass(time.Hour); r.image.RemoteStore().Claimed() || len(r.objects()) > 0 {
+		t.Errorf("store %+v, objects %v", r.image.RemoteStore(), r.objects())
 	}
 }
 

@@ -73,6 +73,7 @@ func newUnstartedRig(t *testing.T) *rig {
 	r.store.mount(r.store.dir)
 	r.config = meta.TopicConfig{Delete: true, RetentionMillis: -1, RetentionBytes: -1, Tier: meta.TierConfig{Enabled: true, LocalMillis: -1, LocalBytes: -1}}
 	r.check(r.apply(meta.FormatCluster{ClusterID: "c"}))
+	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelFloor}))
 	r.register(1)
 	r.createTopic("t", topicID)
 	return r

@@ -17,7 +17,7 @@ import (
 // unusedPeriods is how many renewal periods pass between two listings of an unused store. It may be mounted late.
 const unusedPeriods = 6
 
-var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, finalize any upgrade and run ringlog tier take", errMismatch)
+var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, run ringlog tier take", errMismatch)
 
 // unusedCheck is the last result of a search for unknown segments.
 type unusedCheck struct {
@@ -54,7 +54,7 @@ func (o *owner) searchedLately(now time.Time) bool {
 	return now.Sub(o.unused.at) < unusedPeriods*o.period
 }
 
-// checkUnknownSegments finds the uploads of a cluster at feature level 1, which leaves no claim. The mismatch prevents
+// checkUnknownSegments finds the uploads that a cluster made at feature level 1, which left no claim. The mismatch prevents
 // uploads, so it lasts until a takeover has held those segments.
 func (o *owner) checkUnknownSegments(ctx context.Context, image *meta.Image, now time.Time) error {
 	if hasUsedStore(image) || image.RemoteStore().Takeover != meta.NoTakeover {

@@ -14,13 +14,17 @@ import (
 func (r *rig) restoreBeforeTheTopic() *rig {
 	r.image = meta.NewImage()
 	r.check(r.apply(meta.FormatCluster{ClusterID: "c"}))
+	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelFloor}))
 	r.restart(1)
 	return r
 }
 
 func TestMetadataFromBeforeTheFirstTieredTopicReportsTheStore(t *testing.T) {
-	for want, start := range map[error]func(*testing.T) *rig{errUnknownSegments: newInitialRig, errOtherOwner: newRig} {
-		r := start(t).withRemoteSegment()
+	for want, claimed := range map[error]bool{errUnknownSegments: false, errOtherOwner: true} {
+		r := newRig(t).withRemoteSegment()
+		if !claimed {
+			r.unclaimed()
+		}
 		objects, used := r.objects(), r.store.dir
 		r.store.mount(t.TempDir())
 		if r.restoreBeforeTheTopic().expectMismatch(nil); r.storeErr != ErrWaiting || len(r.objects()) > 0 {
@@ -48,7 +52,7 @@ func TestMetadataFromBeforeTheFirstTieredTopicReportsTheStore(t *testing.T) {
 }
 
 func TestLoneSegmentIsNoMismatch(t *testing.T) {
-	r := newInitialRig(t).withRemoteSegment()
+	r := newRig(t).withRemoteSegment().unclaimed()
 	for _, path := range must(filepath.Glob(filepath.Join(r.store.dir, r.prefix(r.remote()), "*.catalogue"))) {
 		r.check(os.Remove(path))
 	}
@@ -56,7 +60,7 @@ func TestLoneSegmentIsNoMismatch(t *testing.T) {
 }
 
 func TestHeldSegmentsOfAnUnusedStoreAreNoMismatch(t *testing.T) {
-	r := newInitialRig(t).withRemoteSegment()
+	r := newRig(t).withRemoteSegment().unclaimed()
 	r.check(r.holdStore(t.Context(), heldForCopy, true, false))
 	r.restoreBeforeTheTopic().expectMismatch(nil)
 	if held, _ := r.Holding(); !held {

@@ -104,8 +104,8 @@ func (s *Service) TakeStore(ctx context.Context, a *meta.ConfigAlteration, valid
 		}
 		return nil
 	}
-	if err := s.Image().RequireFeature(meta.FeatureStoreClaims); err != nil || validateOnly {
-		return err
+	if validateOnly {
+		return nil
 	}
 	for store := s.Image().RemoteStore(); store.Takeover != mode; store = s.Image().RemoteStore() {
 		store.Version, store.Takeover, store.Rejection = store.Version+1, mode, ""
