@@ -349,27 +349,6 @@ func (r *round) holdRewound(ctx context.Context, from int64) error {
 	return r.addHold(ctx, h)
 }
 
-// holdUnknownCommit is for a partition without a catalogue in a store without a claim. Nothing shows there whether a
-// catalogue of the next version was abandoned, or was committed after the backup from which this cluster runs.
-func (r *round) holdUnknownCommit(ctx context.Context) error {
-	if r.remote.Segments > 0 || r.remote.Version == 0 || r.options.Image().RemoteStore().Claimed() {
-		return nil
-	}
-	_, uncommitted, err := r.unreferenced(ctx, r.remote, nil)
-	h, catalogued := hold{reasons: []holdReason{heldForRestore}}, false
-	for _, object := range uncommitted {
-		if id, ok := parseObject(object); ok && id.Base < 0 {
-			catalogued = true
-		} else if ok {
-			h.segments = append(h.segments, setAside{ID: id, Reason: heldForRestore})
-		}
-	}
-	if err != nil || !catalogued {
-		return err
-	}
-	return r.addHold(ctx, h)
-}
-
 // Release ends all holds and delays. It deletes the held objects that no leader would find; the leaders delete the other unused ones.
 func (t *Tier) Release(ctx context.Context) error {
 	if err := t.checkClaim(ctx); err != nil {

@@ -2,7 +2,6 @@ package tier
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -94,7 +93,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		return err
 	}
 	if r.unchecked {
-		if err := cmp.Or(r.holdUnknownCommit(ctx), r.holdLaterSegments(ctx)); err != nil {
+		if err := r.holdLaterSegments(ctx); err != nil {
 			return err
 		}
 		r.unchecked, r.ends = false, nil
