@@ -73,7 +73,7 @@ RACE_WHOLE = ./group/coord ./engine/store ./cluster/peer ./internal/auth/tlsconn
 # These tests of the store move much data, and would take most of the step's time.
 RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNotFail
 RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./replication
-RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/falls_lock handover produce produce_lease reconcile replication_workers txn)
+RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/out_of_range handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
   ShardsOnThreads HostedShards ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \

@@ -334,7 +334,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 			continue
 		}
 		if !f.internal {
-			f.broker.lag.Falls.Read(from.Log.ID(), from.Offset)
+			f.broker.lag.OutOfRangeFetches.Read(from.Log.ID(), from.Offset)
 		}
 		if !to.Diverges {
 			to.Batches, to.Bytes = from.Batches, from.Bytes

@@ -35,4 +35,4 @@ func (b *Broker) CopyScanner(id SharePartition) func() int64 {
 }
 
 // HasOutOfRangeFetches reports whether the lag monitor knows of a fetch of deleted records.
-func (b *Broker) HasOutOfRangeFetches() bool { return !b.lag.Falls.Empty() }
+func (b *Broker) HasOutOfRangeFetches() bool { return !b.lag.OutOfRangeFetches.Empty() }

@@ -49,8 +49,8 @@ type PartitionLook struct {
 	// LossToldUntil is the offset below which losses were told of before, 0 when none was: what a caller remembers of
 	// [EventLost] across restarts.
 	LossToldUntil int64
-	// Falls are those of consumers in the partition, of whatever group.
-	Falls []Fall
+	// OutOfRangeFetches are those of consumers in the partition, of whatever group.
+	OutOfRangeFetches []OutOfRangeFetch `json:"Falls"`
 }
 
 // EventKind says what operators should know.
@@ -233,8 +233,8 @@ func (p *watchedPartition) take(seen *PartitionLook, hasMembers bool) {
 	if now.Committed < p.last.Committed {
 		p.lossCountedUntil = 0
 	}
-	for i := range seen.Falls {
-		if missed := seen.Falls[i].missedBy(p.last.Committed, now.Committed, p.lossToldUntil); missed.until > 0 && !p.last.At.IsZero() {
+	for i := range seen.OutOfRangeFetches {
+		if missed := seen.OutOfRangeFetches[i].missedBy(p.last.Committed, now.Committed, p.lossToldUntil); missed.until > 0 && !p.last.At.IsZero() {
 			p.missed = missed
 		}
 	}

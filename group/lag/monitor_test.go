@@ -119,24 +119,24 @@ func TestEachLossIsToldOnce(t *testing.T) {
 // is told, as far as it is certain, and once.
 func TestWhatAGroupGoesPastIsTold(t *testing.T) {
 	for name, c := range map[string]struct {
-		seen int64 // where the log began when the group was looked at before
-		fall lag.Fall
-		want string
+		seen  int64 // where the log began when the group was looked at before
+		fetch lag.OutOfRangeFetch
+		want  string
 	}{
-		"it went on at the end":                     {30, lag.Fall{Offset: 10, Start: 30, Resumed: 80}, "skipped 0 [30,80)"},
-		"nobody has read since":                     {30, lag.Fall{Offset: 10, Start: 30, Resumed: lag.None}, "skipped 0 [30,90)"},
-		"it went on at the start":                   {30, lag.Fall{Offset: 10, Start: 30, Resumed: 30}, ""},
-		"more was deleted before it went on":        {30, lag.Fall{Offset: 10, Start: 30, Resumed: 35}, "skipped 0 [30,35)"},
-		"no look had found the loss":                {10, lag.Fall{Offset: 10, Start: 30, Resumed: 30}, "lost 0 [10,30)"},
-		"no look had, and it went on at the end":    {10, lag.Fall{Offset: 10, Start: 30, Resumed: 80}, "lost 0 [10,30), skipped 0 [30,80)"},
-		"the consumer had not asked for its offset": {30, lag.Fall{Offset: 11, Start: 30, Resumed: 80}, ""},
+		"it went on at the end":                     {30, lag.OutOfRangeFetch{Offset: 10, Start: 30, Resumed: 80}, "skipped 0 [30,80)"},
+		"nobody has read since":                     {30, lag.OutOfRangeFetch{Offset: 10, Start: 30, Resumed: lag.None}, "skipped 0 [30,90)"},
+		"it went on at the start":                   {30, lag.OutOfRangeFetch{Offset: 10, Start: 30, Resumed: 30}, ""},
+		"more was deleted before it went on":        {30, lag.OutOfRangeFetch{Offset: 10, Start: 30, Resumed: 35}, "skipped 0 [30,35)"},
+		"no look had found the loss":                {10, lag.OutOfRangeFetch{Offset: 10, Start: 30, Resumed: 30}, "lost 0 [10,30)"},
+		"no look had, and it went on at the end":    {10, lag.OutOfRangeFetch{Offset: 10, Start: 30, Resumed: 80}, "lost 0 [10,30), skipped 0 [30,80)"},
+		"the consumer had not asked for its offset": {30, lag.OutOfRangeFetch{Offset: 11, Start: 30, Resumed: 80}, ""},
 	} {
 		w := &watch{Monitor: lag.NewMonitor(), now: noon}
 		w.step(w.look(0, 10, c.seen, 100, time.Minute))
 		for n, want := range []string{c.want, ""} {
 			w.now = w.now.Add(time.Second)
 			look := w.look(0, 90, 30, 100, time.Minute)
-			look.Falls = []lag.Fall{c.fall}
+			look.OutOfRangeFetches = []lag.OutOfRangeFetch{c.fetch}
 			if got := w.step(look); got != want {
 				t.Errorf("%s, look %d: told %q, want %q", name, n, got, want)
 			}

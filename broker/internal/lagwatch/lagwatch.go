@@ -80,12 +80,12 @@ type Watch struct {
 	// now is the time of a look. The system's has a reading of the monotonic clock beside it, by which looks are told apart: when the wall
 	// clock is put right a group has not stood still for that long, and speeds and pauses between warnings stay what they are. Only the age
 	// of records goes by the wall clock.
-	now     func() time.Time
-	running sync.WaitGroup
-	ending  context.Context
-	cancel  context.CancelFunc
-	hurry   chan struct{} // has one when a consumer asked for what retention has deleted
-	Falls   Falls
+	now               func() time.Time
+	running           sync.WaitGroup
+	ending            context.Context
+	cancel            context.CancelFunc
+	hurry             chan struct{} // has one when a consumer asked for what retention has deleted
+	OutOfRangeFetches OutOfRangeFetches
 
 	mu      sync.Mutex // guards what follows
 	monitor *lag.Monitor
@@ -145,7 +145,7 @@ func (w *Watch) End() {
 // Fell has the groups looked at now: a consumer has found that its records are gone, for start is the first that is left. It is
 // about to go on behind them and to commit there, and a group that was not looked at before has no position to compare that with.
 func (w *Watch) Fell(log engine.LogID, offset, start int64) {
-	w.Falls.fell(w.now(), log, offset, start)
+	w.OutOfRangeFetches.record(w.now(), log, offset, start)
 	node.Signal(w.hurry)
 }
 
@@ -184,7 +184,7 @@ func (w *Watch) Round(ctx context.Context) {
 	}
 	w.look.begin()
 	w.look.versions = map[int32]leaderVersions{}
-	w.Falls.expire(w.now())
+	w.OutOfRangeFetches.expire(w.now())
 	candidates, isWhole := w.census(ctx, topic)
 	plan := planLag(candidates, OffsetsMax)
 	isWhole = w.lookAtGroups(ctx, &plan) && isWhole

@@ -59,7 +59,7 @@ func (l *lagLook) ledPartitions(ctx context.Context, topic *node.Topic, position
 			observation.CommittedAt = time.UnixMilli(at.CommitMillis)
 			seen = append(seen, lag.PartitionLook{
 				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: observation,
-				Falls: l.watch.Falls.of(log.ID()),
+				OutOfRangeFetches: l.watch.OutOfRangeFetches.of(log.ID()),
 			})
 		}
 	}
