@@ -129,23 +129,23 @@ type Broker struct {
 	followerReads bool
 	racks         rackCounters
 
-	reconciler     reconciler
-	recompressors  recompressors
-	producers      producerIDs
-	successors     successors
-	checkers       checkers
-	creating       creations
-	groups         groups
-	queues         *queue.Service
-	lag            *lagwatch.Watch
-	txns           *transaction.Service
-	repair         *repairer.Service
-	drains         drains
-	preferredDisks diskPreferences
-	produceStages  stages.Recorder
-	tiers          *tiering.Service
-	stalls         *stalls.Monitor
-	clients        clientmetrics.Registry
+	reconciler        reconciler
+	recompressors     recompressors
+	producers         producerIDs
+	successors        successors
+	validationWorkers validationWorkers
+	creating          creations
+	groups            groups
+	queues            *queue.Service
+	lag               *lagwatch.Watch
+	txns              *transaction.Service
+	repair            *repairer.Service
+	drains            drains
+	preferredDisks    diskPreferences
+	produceStages     stages.Recorder
+	tiers             *tiering.Service
+	stalls            *stalls.Monitor
+	clients           clientmetrics.Registry
 
 	closing context.Context
 	close   context.CancelCauseFunc
@@ -189,7 +189,7 @@ func New(o Options) *Broker {
 	b.followerReads = o.Cluster != nil && node.ConfigText(o.Defaults, "replica.selector.class") != "none"
 	b.recompressors.init(o.codecWorkers())
 	b.reconciler.init(b)
-	b.checkers.init(b)
+	b.validationWorkers.init(b)
 	b.groups.init(b, givenNow)
 	b.initParts()
 	b.stalls = b.newStallMonitor()
@@ -228,7 +228,7 @@ func (b *Broker) Close() {
 	}
 	b.node.Background.Wait()
 	b.repair.Wait()
-	b.checkers.wait()
+	b.validationWorkers.wait()
 	b.txns.Stop()
 }
 

@@ -19,13 +19,13 @@
 //
 //	broker, view, access, errors          Broker, its options, and what a request sees
 //	reconcile, recover, backlog, offline* applying images: opening logs, and retrying those that fail
-//	produce*, checkers, sequence          Produce, with validation and ordering; recompress, producer_ids
+//	produce*, validation_workers          Produce, with validation and ordering; sequence, recompress, producer_ids
 //	fetch*, offsets*, records             Fetch, ListOffsets and DeleteRecords
 //	topics, create_partitions, *configs   topics and settings; internal_* for the internal topics
 //	cluster, members, quorum, level       replication, membership and the feature level
 //	elect*, handover, drain, reassign     moving leaders and replicas
 //	peer_call                             the requests that brokers send each other
-//	groups*, txn*, share*, letters        the requests of consumer groups, transactions and queues (share groups)
+//	groups*, txn*, share*, dead_letters   the requests of consumer groups, transactions and queues (share groups)
 //	tier*, mirror                         fetches and lookups in tiered storage; mirrored topics
 //	log_dirs, log_moves, disk_recovery    disks, and moves between them
 //	unlisted, repair, inspect             what operators ask about unlisted logs, repair, salvage and lag

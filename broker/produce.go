@@ -157,7 +157,7 @@ func (p *Produce) StartAt(receivedAt time.Duration) {
 	case s.wait(p):
 		return
 	case !p.checkInPlace():
-		c := &p.broker.checkers
+		c := &p.broker.validationWorkers
 		p.move()
 		s.lend(p)
 		c.submit(s)
@@ -282,7 +282,7 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 			if cost == record.CostBlock || p.inPlace <= 0 {
 				return false, nil
 			}
-			if p.slot, p.entered = p.broker.checkers.inPlace.TryAcquire(); !p.entered {
+			if p.slot, p.entered = p.broker.validationWorkers.inPlace.TryAcquire(); !p.entered {
 				return false, nil
 			}
 		}
@@ -303,8 +303,8 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 		}
 	}
 	if cost == record.CostBlock {
-		p.broker.checkers.block.Lock()
-		defer p.broker.checkers.block.Unlock()
+		p.broker.validationWorkers.block.Lock()
+		defer p.broker.validationWorkers.block.Unlock()
 	}
 	bytesMax := int64(math.MaxInt64)
 	if inPlace {
@@ -333,11 +333,11 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 func (p *Produce) leave() {
 	if p.entered {
 		p.entered = false
-		p.broker.checkers.inPlace.Release(p.slot)
+		p.broker.validationWorkers.inPlace.Release(p.slot)
 	}
 	if p.moved {
 		p.moved = false
-		p.broker.checkers.moved.Release(p.slot)
+		p.broker.validationWorkers.moved.Release(p.slot)
 	}
 }
 
@@ -347,7 +347,7 @@ func (p *Produce) move() {
 		return
 	}
 	p.leave()
-	if p.slot, p.moved = p.broker.checkers.moved.TryAcquire(); !p.moved {
+	if p.slot, p.moved = p.broker.validationWorkers.moved.TryAcquire(); !p.moved {
 		p.validator.Close()
 	}
 }

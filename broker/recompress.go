@@ -56,7 +56,7 @@ func (r *recompressors) give(bytes int64) {
 }
 
 func (r *recompressors) init(workers int) {
-	r.free = make(chan *record.Rewriter, max(workers, checkersMin))
+	r.free = make(chan *record.Rewriter, max(workers, validationWorkersMin))
 	r.room.L = &r.mu
 	for range cap(r.free) {
 		r.free <- new(record.Rewriter)

@@ -40,7 +40,7 @@ func (p *Produce) opensTransaction() (producer txn.Producer, opens bool) {
 // launchVerified launches p in the background after asking the coordinator. Later produces of its connection wait.
 // REQUIRES: the caller has borrowed p.Sequence, if there is one.
 func (p *Produce) launchVerified(producer txn.Producer) {
-	c, s := &p.broker.checkers, p.Sequence
+	c, s := &p.broker.validationWorkers, p.Sequence
 	c.countVerifying(1)
 	p.timing.check = stages.Coordinator
 	go func() {
@@ -53,7 +53,7 @@ func (p *Produce) launchVerified(producer txn.Producer) {
 	}()
 }
 
-func (c *checkers) countVerifying(change int) {
+func (c *validationWorkers) countVerifying(change int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.verifying += change

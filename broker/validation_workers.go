@@ -17,14 +17,14 @@ const (
 	// starts it: some 50 µs of work. An event loop has other connections to serve; and
 	// what is handed over costs a wake-up, which is as dear as those 64 KiB.
 	inPlaceBytesMax = 64 << 10
-	// checkersMin is how many checkers there are at least on one processor, so that one
+	// validationWorkersMin is how many checkers there are at least on one processor, so that one
 	// large batch does not keep all others waiting.
-	checkersMin = 2
+	validationWorkersMin = 2
 	// inPlaceMin is how many decompressions may be under way in place at least.
 	inPlaceMin = 4
 )
 
-// checkers are the goroutines that go on with what was too much to check in place. They
+// validationWorkers are the goroutines that go on with what was too much to check in place. They
 // take one produce of one sequence in turn, so that a connection with a hundred bombs
 // has as much of them as one with a single large batch. A goroutine ends when nothing is
 // queued, and is started by the next.
@@ -36,7 +36,7 @@ const (
 // would keep the small batches of everybody else from being checked in place, and they would wait for them.
 //
 // The queue and its lock are used only while all checkers are busy.
-type checkers struct {
+type validationWorkers struct {
 	broker  *Broker
 	inPlace stripe.Slots // batches that are being decompressed in place
 	moved   stripe.Slots // batches that were begun in place and wait, or are at a checker, with their decompressor
@@ -65,9 +65,9 @@ func (o *Options) codecWorkers() int {
 	return min(processors, cmp.Or(o.CodecWorkersMax, processors))
 }
 
-func (c *checkers) init(b *Broker) {
+func (c *validationWorkers) init(b *Broker) {
 	processors := b.options.codecWorkers()
-	most, inPlaceMax := max(processors, checkersMin), max(processors, inPlaceMin)
+	most, inPlaceMax := max(processors, validationWorkersMin), max(processors, inPlaceMin)
 	c.broker, c.inPlace, c.moved = b, make(stripe.Slots, inPlaceMax), make(stripe.Slots, inPlaceMax)
 	c.running, c.workers = make(stripe.Slots, most), make([]checker, most)
 	for slot := range c.workers {
@@ -77,7 +77,7 @@ func (c *checkers) init(b *Broker) {
 }
 
 // submit hands a sequence that was lent to a free checker, or queues it.
-func (c *checkers) submit(s *Sequence) {
+func (c *validationWorkers) submit(s *Sequence) {
 	if limits.ValidationWorkers.CountIf(c.queued.Load() || !c.start(s)) {
 		c.push(s)
 		c.start(nil) // a checker may have ended before the push
@@ -85,7 +85,7 @@ func (c *checkers) submit(s *Sequence) {
 }
 
 // start runs a checker if one is free. It begins with first, or with the queue if that is nil.
-func (c *checkers) start(first *Sequence) bool {
+func (c *validationWorkers) start(first *Sequence) bool {
 	slot, free := c.running.TryAcquire()
 	if free {
 		c.workers[slot].first = first
@@ -94,7 +94,7 @@ func (c *checkers) start(first *Sequence) bool {
 	return free
 }
 
-func (c *checkers) push(s *Sequence) {
+func (c *validationWorkers) push(s *Sequence) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.next = nil
@@ -108,7 +108,7 @@ func (c *checkers) push(s *Sequence) {
 }
 
 // take returns the first sequence that is queued, or nil.
-func (c *checkers) take() *Sequence {
+func (c *validationWorkers) take() *Sequence {
 	if !c.queued.Load() {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (c *checkers) take() *Sequence {
 }
 
 // work is the checker of a slot.
-func (c *checkers) work(slot int) {
+func (c *validationWorkers) work(slot int) {
 	if s := c.workers[slot].first; s != nil {
 		c.workers[slot].first = nil
 		c.serve(s)
@@ -146,7 +146,7 @@ func (c *checkers) work(slot int) {
 }
 
 // serve checks one produce of s, and more while no other sequence is queued.
-func (c *checkers) serve(s *Sequence) {
+func (c *validationWorkers) serve(s *Sequence) {
 	for more := true; more; more = !c.queued.Load() {
 		p := s.pop()
 		c.check(p)
@@ -164,7 +164,7 @@ func (c *checkers) serve(s *Sequence) {
 
 // check goes on with p to the end. What a client sent may hit a fault of ours, or of a
 // codec: that costs the request and not the process.
-func (c *checkers) check(p *Produce) {
+func (c *validationWorkers) check(p *Produce) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			c.broker.node.LimitedLogger.Error("batch validation panicked", "cause", cause, "stack", string(debug.Stack()))
@@ -175,7 +175,7 @@ func (c *checkers) check(p *Produce) {
 }
 
 // wait returns when nothing is queued and nobody works.
-func (c *checkers) wait() {
+func (c *validationWorkers) wait() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.awaited.Store(true)
