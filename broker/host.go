@@ -179,13 +179,7 @@ func (h host) NoteLoss(ctx context.Context, coordinator int32, r *group.LossTold
 	return AwaitGroup[*group.LossNoted](ctx, h.groups.ask(coordinator, r))
 }
 
-func (h host) PublishQueues(described []*queue.Description) {
-	var queues []*Queue
-	for _, d := range described {
-		queues = append(queues, exportQueue(d))
-	}
-	h.queueDescriptions.Store(&queues)
-}
+func (h host) PublishQueues(queues []*Queue) { h.queueDescriptions.Store(&queues) }
 
 func (h host) ServedPartition(topic, key string) (*meta.Partition, error) {
 	return h.servedPartition(topic, key)

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"slices"
 
 	"ringlog/broker/internal/queue"
 	"ringlog/group"
@@ -19,47 +18,27 @@ var (
 	ErrShareUnconfirmed = queue.ErrShareUnconfirmed
 )
 
-// SharePartition names a partition that a share group reads.
-type SharePartition struct {
-	Topic     meta.TopicID
-	Partition int32
-}
+// The types of package queue that frontends use.
+type (
+	SharePartition = queue.SharePartition
+	ShareSession   = queue.Session
+	ShareAcks      = queue.Acks
+	ShareFetch     = queue.Request
+	ShareRecords   = queue.Records
+	SharePart      = queue.Part
+	ShareMetrics   = queue.Metrics
+	Queue          = queue.Description
+	QueuePartition = queue.PartitionStatus
+)
 
-// ShareMetrics describes the share-partitions that a broker leads. Its fields are those of [queue.Metrics].
-type ShareMetrics queue.Metrics
-
-// QueuePartition describes a share-partition. Its fields are those of [queue.PartitionStatus].
-type QueuePartition queue.PartitionStatus
-
-// Finished counts the finished offsets after Start, or returns 0 if that is not known.
-func (p *QueuePartition) Finished() int64 { return (*queue.PartitionStatus)(p).Finished() }
-
-// Queue describes a share group.
-type Queue struct {
-	GroupID, State  string
-	Members         int
-	DeadLetterTopic string
-	Defaults        meta.QueueDefaults
-	// Partitions are sorted by topic and number.
-	Partitions []QueuePartition
-}
-
-func exportQueue(d *queue.Description) *Queue {
-	q := &Queue{GroupID: d.GroupID, State: d.State, Members: d.Members, DeadLetterTopic: d.DeadLetterTopic, Defaults: d.Defaults}
-	q.Partitions = slices.Grow(q.Partitions, len(d.Partitions))
-	for _, p := range d.Partitions {
-		q.Partitions = append(q.Partitions, QueuePartition(p))
-	}
-	return q
+// OpenShareSession starts a session, which the caller must close.
+func (b *Broker) OpenShareSession(groupID string) (*ShareSession, error) {
+	return b.queues.OpenSession(groupID)
 }
 
 // DescribeQueue describes a share group by asking its coordinator and the leaders of its partitions.
 func (b *Broker) DescribeQueue(ctx context.Context, groupID string) (*Queue, error) {
-	described, err := b.queues.Describe(ctx, groupID)
-	if err != nil {
-		return nil, err
-	}
-	return exportQueue(described), nil
+	return b.queues.Describe(ctx, groupID)
 }
 
 // QueueDefaults returns the defaults of a share group, or Kafka's for any other id. It waits for the group's
@@ -71,11 +50,11 @@ func (b *Broker) QueueDefaults(ctx context.Context, groupID string) (meta.QueueD
 // DeadJobs lists the dead jobs that a share group keeps in a partition, from an offset on. The caller must have
 // checked that the user may read the topic.
 func (b *Broker) DeadJobs(ctx context.Context, groupID string, id SharePartition, from int64) (share.DeadList, error) {
-	return b.queues.DeadJobs(ctx, groupID, queue.SharePartition(id), from)
+	return b.queues.DeadJobs(ctx, groupID, id, from)
 }
 
 // ShareMetrics returns the current figures.
-func (b *Broker) ShareMetrics() ShareMetrics { return ShareMetrics(b.queues.Metrics()) }
+func (b *Broker) ShareMetrics() ShareMetrics { return b.queues.Metrics() }
 
 // ShareHeartbeat passes a heartbeat to the group's coordinator, which must be this broker.
 func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbeat) (*group.ShareHeartbeatAnswer, error) {
@@ -137,7 +116,7 @@ func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition,
 
 // RedriveWith is Redrive with options. With Once it is safe to repeat.
 func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
-	return b.queues.Redrive(ctx, groupID, queue.SharePartition(id), redrive)
+	return b.queues.Redrive(ctx, groupID, id, redrive)
 }
 
 // ExportQueue returns the stored progress of a share group for a mirror. It leaves out the dead jobs of the

@@ -29,7 +29,7 @@ func (b *Broker) SetDiskAccepted(millis int64) { b.queues.Options.DiskAcceptedMi
 func (b *Broker) CopyScanner(id SharePartition) func() int64 {
 	var scan queue.CopyScan
 	return func() int64 {
-		b.queues.AdvanceCopyScan(queue.SharePartition(id), &scan)
+		b.queues.AdvanceCopyScan(id, &scan)
 		return scan.Next
 	}
 }

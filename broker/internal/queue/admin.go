@@ -22,7 +22,7 @@ import (
 // redriveOffsetsMax bounds the offsets of one Redrive.
 const redriveOffsetsMax = 10_000
 
-// Description has the fields of broker.Queue.
+// Description describes a share group.
 type Description struct {
 	GroupID, State  string
 	Members         int

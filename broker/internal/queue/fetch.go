@@ -22,33 +22,49 @@ const (
 	shareUnreadablePause = 10 * time.Second
 )
 
-// Request has the fields of broker.ShareFetch, with the number of partitions in place of their list.
+// Request asks for records to work on.
 type Request struct {
-	Partitions, RecordsMax, BytesMax, BatchSize int
-	Exact, BlocksAcks                           bool
-	Wait                                        time.Duration
-	AuthorizedIndex                             uint64
+	// Partitions has no duplicates.
+	Partitions []SharePartition
+	// RecordsMax may be exceeded to finish a batch, unless Exact is set. BytesMax does not apply to the first batch.
+	RecordsMax, BytesMax int
+	// BatchSize is the preferred number of records in a share.Acquired; 0 is no limit.
+	BatchSize int
+	Exact     bool
+	// Wait is how long the fetch waits for its first record.
+	Wait time.Duration
+	// BlocksAcks says that the client sends no acknowledgement until the fetch returns, as in a Kafka share session.
+	// The fetch then ends early if records wait for one.
+	BlocksAcks bool
+	// AuthorizedIndex, unless 0, is the index of the metadata before the worker was authorized. Newer metadata may list
+	// another source of dead letters, so the fetch ends instead of acquiring letters that were read under it.
+	AuthorizedIndex uint64
 }
 
-// Records has the fields of broker.ShareRecords, and keeps their batches in memory.
+// Records is the result of a Request.
 type Records struct {
-	Parts       []Part
-	Bytes       int
+	// Parts are the partitions that have records or an error.
+	Parts []Part
+	Bytes int
+	// Reauthorize says that the fetch ended because of Request.AuthorizedIndex.
 	Reauthorize bool
-	// HeldBytes is the memory that the batches occupy until Release.
-	HeldBytes int64
 
-	chunks []*shareChunk
+	heldBytes int64
+	chunks    []*shareChunk
 }
 
-// Part has the fields of broker.SharePart.
+// Part is what a Request has acquired in one partition.
 type Part struct {
 	SharePartition
+	// Batches are whole batches in order, valid until Records.Release. Only the offsets in Acquired are locked.
 	Batches  [][]byte
 	Bytes    int
 	Acquired []share.Acquired
 	Err      error
 }
+
+// HeldBytes returns the memory that the batches occupy until Release.
+func (r *Records) HeldBytes() int64 { return r.heldBytes }
 
 // Release gives back the memory of the batches.
 func (r *Records) Release() {
@@ -105,12 +121,12 @@ func (f *shareFetch) leaveOthers(p *sharePartition) {
 	}
 }
 
-// Fetch implements broker.ShareSession.Fetch. partition returns each of the q.Partitions.
-func (s *Session) Fetch(ctx context.Context, q Request, partition func(int) SharePartition) Records {
+// Fetch acquires records. It returns as soon as a partition has records or an error, or when q.Wait or ctx ends.
+func (s *Session) Fetch(ctx context.Context, q Request) *Records {
 	f := &shareFetch{session: s, service: s.group.shares, bytesMax: min(q.BytesMax, s.group.shares.Options.FetchBytesMax), woken: make(chan struct{}, 1),
 		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)}, authorizedIndex: q.AuthorizedIndex}
 	if f.result.Parts = f.firstPart[:0]; q.RecordsMax <= 0 {
-		return f.result
+		return &f.result
 	}
 	s.mu.Lock()
 	s.turn++
@@ -118,9 +134,9 @@ func (s *Session) Fetch(ctx context.Context, q Request, partition func(int) Shar
 	// This delays an acknowledgement by at most a quarter of its job's duration, with a logarithmic number of fetches.
 	ackWait := max(time.Since(s.delivered)/4, time.Millisecond)
 	s.mu.Unlock()
-	visits := make([]shareVisit, q.Partitions)
+	visits := make([]shareVisit, len(q.Partitions))
 	for i := range visits {
-		visits[i].id = partition((turn + i) % len(visits))
+		visits[i].id = q.Partitions[(turn+i)%len(visits)]
 	}
 	f.visits = visits
 	defer func() {
@@ -149,7 +165,7 @@ func (s *Session) Fetch(ctx context.Context, q Request, partition func(int) Shar
 		s.delivered = time.Now()
 		s.mu.Unlock()
 	}
-	return f.result
+	return &f.result
 }
 
 // wait returns when another pass may find records.
@@ -379,7 +395,7 @@ type shareAppender struct {
 
 func (a *shareAppender) fits(c *shareChunk, i int) bool {
 	r := &a.fetch.result
-	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.HeldBytes < shareHeldBytesMax)
+	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.heldBytes < shareHeldBytesMax)
 }
 
 func (a *shareAppender) add(c *shareChunk, i int) {
@@ -389,7 +405,7 @@ func (a *shareAppender) add(c *shareChunk, i int) {
 	r, part, begin, end := &a.fetch.result, a.part, c.bounds[i], c.bounds[i+1]
 	if c != a.chunk {
 		c.refs.Add(1)
-		r.chunks, r.HeldBytes = append(r.chunks, c), r.HeldBytes+c.heldBytes()
+		r.chunks, r.heldBytes = append(r.chunks, c), r.heldBytes+c.heldBytes()
 	}
 	if c != a.chunk || begin != a.end {
 		part.Batches, a.begin = append(part.Batches, nil), begin

@@ -19,9 +19,9 @@ const (
 	shareIdleChecks = 6
 	// shareQuietChecks is after how many periods without a store the owner checks that it has not been replaced.
 	shareQuietChecks = 3
-	// ConfirmTimeout bounds the wait for a store. It covers a coordinator failover and is below the request
+	// confirmTimeout bounds the wait for a store. It covers a coordinator failover and is below the request
 	// timeout of clients.
-	ConfirmTimeout = 15 * time.Second
+	confirmTimeout = 15 * time.Second
 )
 
 // sharePartition drives the share.Partition of one group and partition during one leader epoch.

@@ -70,8 +70,8 @@ func (s *Session) Close() {
 	g.shares.sessions--
 	g.maybeRemove()
 	g.shares.mu.Unlock()
-	s.Plug()
-	defer s.Unplug()
+	s.plug()
+	defer s.unplug()
 	for _, p := range partitions {
 		if p.lock() {
 			p.state.ReleaseAll(s.holder)
@@ -108,14 +108,51 @@ func (s *Session) seat(id SharePartition) (*shareSeat, error) {
 	return s.seats[id], nil
 }
 
-// PendingAck is an acknowledgement that may not be durable yet.
-type PendingAck struct {
+// Acks are acknowledgements for one partition, which apply entirely or not at all.
+type Acks struct {
+	SharePartition
+	Acks []share.Ack
+	// Err is the result. If the caller sets it, the partition is left out.
+	Err error
+
+	pending pendingAck
+}
+
+// Acknowledge applies acknowledgements and returns when they are durable or have failed.
+func (s *Session) Acknowledge(ctx context.Context, parts []Acks) {
+	s.StartAcknowledge(parts)
+	s.AwaitAcknowledged(ctx, parts)
+}
+
+// StartAcknowledge applies acknowledgements without waiting. Call AwaitAcknowledged before confirming them.
+func (s *Session) StartAcknowledge(parts []Acks) {
+	s.plug()
+	defer s.unplug()
+	for i := range parts {
+		if part := &parts[i]; part.Err == nil && len(part.Acks) > 0 {
+			part.pending, part.Err = s.acknowledge(part.SharePartition, part.Acks)
+		}
+	}
+}
+
+// AwaitAcknowledged waits until the acknowledgements of StartAcknowledge are durable, or sets their errors.
+func (s *Session) AwaitAcknowledged(ctx context.Context, parts []Acks) {
+	deadline := time.Now().Add(confirmTimeout)
+	for i := range parts {
+		if part := &parts[i]; part.Err == nil {
+			part.Err = part.pending.await(ctx, deadline)
+		}
+	}
+}
+
+// pendingAck is an acknowledgement that may not be durable yet.
+type pendingAck struct {
 	partition *sharePartition
 	sequence  uint64
 }
 
-// Acknowledge applies all acknowledgements for a partition or none, without waiting.
-func (s *Session) Acknowledge(id SharePartition, acks []share.Ack) (pending PendingAck, err error) {
+// acknowledge applies all acknowledgements for a partition or none, without waiting.
+func (s *Session) acknowledge(id SharePartition, acks []share.Ack) (pending pendingAck, err error) {
 	shares := s.group.shares
 	if p := shares.find(s.group.id, id); p != nil {
 		defer p.unlock()
@@ -135,8 +172,8 @@ func (s *Session) Acknowledge(id SharePartition, acks []share.Ack) (pending Pend
 	return pending, fmt.Errorf("%w: the current leader of the partition has granted no locks", share.ErrNotHeld)
 }
 
-// Await waits until the acknowledgement is durable.
-func (a PendingAck) Await(ctx context.Context, deadline time.Time) error {
+// await waits until the acknowledgement is durable.
+func (a pendingAck) await(ctx context.Context, deadline time.Time) error {
 	if a.sequence == 0 {
 		return nil
 	}

@@ -211,15 +211,15 @@ func (g *shareGroup) enqueue(p *sharePartition) {
 	}
 }
 
-// Plug defers the group's next store until Unplug, so that the partitions of one request need one commit.
-func (s *Session) Plug() {
+// plug defers the group's next store until unplug, so that the partitions of one request need one commit.
+func (s *Session) plug() {
 	s.group.stores.Lock()
 	defer s.group.stores.Unlock()
 	s.group.stores.plugs++
 }
 
-// Unplug ends a Plug.
-func (s *Session) Unplug() {
+// unplug ends a plug.
+func (s *Session) unplug() {
 	s.group.stores.Lock()
 	defer s.group.stores.Unlock()
 	s.group.stores.plugs--
