@@ -264,7 +264,7 @@ func TestTopicsOnDemandAreMadeOnce(t *testing.T) {
 		return nil
 	})
 	for range 1000 {
-		if err := b.AutoCreateTopic("orders"); err != nil {
+		if err := b.AutoCreateTopic("orders", nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -275,7 +275,7 @@ func TestTopicsOnDemandAreMadeOnce(t *testing.T) {
 	if len(logs) != 1 {
 		t.Errorf("%d logs were made", len(logs))
 	}
-	if err := b.AutoCreateTopic("no good!"); !errors.Is(err, meta.ErrInvalidTopicName) {
+	if err := b.AutoCreateTopic("no good!", nil); !errors.Is(err, meta.ErrInvalidTopicName) {
 		t.Errorf("a bad name: %v", err)
 	}
 	eventually(t, "the creation is logged", func() bool { // after the topic becomes visible

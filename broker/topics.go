@@ -392,11 +392,9 @@ func (c *creations) claimLocked(background int, names ...string) (release func()
 // AutoCreateTopic begins to create a topic with the broker's defaults and does
 // not wait. nil says that it is under way: the client asks again. An error says
 // that a topic of that name cannot be created.
-func (b *Broker) AutoCreateTopic(name string) error { return b.AutoCreateTopicIf(name, nil) }
-
-// AutoCreateTopicIf is AutoCreateTopic with a TopicSpec.Admit, which must not block. It is called only if this call
+// admit, if not nil, is a TopicSpec.Admit and must not block. It is called only if this call
 // starts the creation, and not for an internal topic.
-func (b *Broker) AutoCreateTopicIf(name string, admit func(partitions int) error) error {
+func (b *Broker) AutoCreateTopic(name string, admit func(partitions int) error) error {
 	if err := meta.CheckTopicName(name); err != nil {
 		return err
 	}

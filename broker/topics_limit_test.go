@@ -12,7 +12,7 @@ func TestAutoCreationsAreBounded(t *testing.T) {
 	b := new(Broker)
 	b.creating.background, b.creating.running = autoCreationsMax, map[string]chan struct{}{"running": make(chan struct{})}
 	for _, name := range []string{"running", "new"} {
-		if err := b.AutoCreateTopic(name); err != nil || len(b.creating.running) != 1 {
+		if err := b.AutoCreateTopic(name, nil); err != nil || len(b.creating.running) != 1 {
 			t.Errorf("topic %s: %d creations, error %v", name, len(b.creating.running), err)
 		}
 	}

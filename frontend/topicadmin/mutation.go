@@ -94,7 +94,7 @@ func (c Client) AutoCreate(name string) error {
 	if err != nil {
 		return err
 	}
-	return c.Broker.AutoCreateTopicIf(name, charge)
+	return c.Broker.AutoCreateTopic(name, charge)
 }
 
 // AddPartitions is Broker.CreatePartitions with a result for each spec, in order.

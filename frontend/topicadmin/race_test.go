@@ -39,7 +39,7 @@ func TestRacingCreationsAreAdmittedOnce(t *testing.T) {
 					t.Errorf("%s: the second request: %v, want %v", name, err, row.second)
 				}
 			})
-			if err := b.AutoCreateTopicIf(name, count); err != nil {
+			if err := b.AutoCreateTopic(name, count); err != nil {
 				t.Errorf("%s: on demand: %v", name, err)
 			}
 			impatient, cancel := context.WithTimeout(t.Context(), time.Second)
