@@ -259,22 +259,35 @@ func TestUnfinalizedClusterUpgradesAndRollsBackUnderLoad(t *testing.T) {
 		report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
 			u := &rollingUpgrade{Run: r, operator: operate(t, current, r.Nodes[0])}
 			c := f.attach(t, release, r.Cluster, options.Cluster.Dir)
-			c.expectWhole(f.listing(release), levels[release])
+			listing := f.listing(release)
+			if c.extended {
+				listing = c.withInheritedQueueSettings(listing)
+			}
+			c.expectWhole(listing, levels[release])
 			for i, node := range allNodes(r.Cluster) {
 				u.restart(node, current)
 				if i == 0 {
 					u.expectLevel(levelFloor, true)
 				}
 			}
-			c.expectWhole(f.listing(release), levelFloor)
+			c.expectWhole(listing, levelFloor)
 			for _, node := range allNodes(r.Cluster) {
 				u.restart(node, old)
 			}
-			c.expectWhole(f.listing(release), levelFloor)
+			c.expectWhole(listing, levelFloor)
 			return r.AwaitTransaction()
 		})
 		expectUnharmedLoad(t, report, err)
 	})
+}
+
+// withInheritedQueueSettings returns a copy of a listing that has the queue's current settings. A queue inherits the
+// group settings that a drill gives its brokers.
+func (c storedCluster) withInheritedQueueSettings(listing string) string {
+	lines := slices.DeleteFunc(readBaseline(c.t, listing), func(line string) bool { return strings.HasPrefix(line, "config list group ") })
+	path := filepath.Join(c.t.TempDir(), "listing.txt")
+	writeBaseline(c.t, path, append(lines, c.queueSettings()...))
+	return path
 }
 
 // expectRejectedStartup runs a stopped node with this tree's binary, which must exit with all the texts.
