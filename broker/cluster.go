@@ -101,10 +101,10 @@ func (r *reconciler) replicate(image *meta.Image, topics []openedTopic, deleted 
 		update.Topics = append(update.Topics, replication.Topic{
 			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1, Compact: topic.Config.Compact,
 			Log: func(partition int32) (*engine.Log, error) {
-				if topic.logs()[partition].Deferred {
+				if topic.Logs()[partition].Deferred {
 					return nil, replication.ErrDeferred
 				}
-				return topic.logs()[partition].Log, topic.logs()[partition].Err
+				return topic.Logs()[partition].Log, topic.Logs()[partition].Err
 			},
 		})
 	}
@@ -149,10 +149,10 @@ func (b *Broker) ServeReplication(from int32, conn net.Conn) {
 // LogEnd returns the epoch of the last batch and the end offset of the local replica of a partition.
 func (b *Broker) LogEnd(topic meta.TopicID, partition int32) (epoch int32, end int64, ok bool) {
 	t, err := b.TopicByID(topic)
-	if err != nil || t.localLog(partition) == nil {
+	if err != nil || t.LocalLog(partition) == nil {
 		return -1, -1, false
 	}
-	state := t.localLog(partition).State()
+	state := t.LocalLog(partition).State()
 	return state.Epochs.Last(), state.Next, state.Err == nil && !b.Image().OnOfflineDisk(&t.Partitions[partition], b.options.NodeID)
 }
 
@@ -186,7 +186,7 @@ func (b *Broker) CutOff() bool {
 // produceLog returns the log to append to. In a cluster the shard decides whether this broker leads: it has to see a
 // rejected batch to keep the producer's next one from overtaking it.
 func (b *Broker) produceLog(topic *Topic, partition int32) (*engine.Log, error) {
-	cluster, log := b.options.Cluster, topic.localLog(partition)
+	cluster, log := b.options.Cluster, topic.LocalLog(partition)
 	if cluster == nil || log == nil {
 		return b.leaderLog(topic, partition, LeaderEpochAny)
 	}

@@ -21,11 +21,11 @@ func (b *Broker) SpecOf(topic *Topic) engine.LogSpec {
 
 // ReadForUpload reads one batch of partition 0 as an upload to tiered storage does.
 func (b *Broker) ReadForUpload(topic *Topic, offset int64) error {
-	_, err := b.tiers.Log(topic.localLog(0), topic.ID, 0).Read(b.closing, nil, offset, 1)
+	_, err := b.tiers.Log(topic.LocalLog(0), topic.ID, 0).Read(b.closing, nil, offset, 1)
 	return err
 }
 
 // Probe gives access to the repair of partition 0.
 func (b *Broker) Probe(topic *Topic) repairer.Probe {
-	return repairer.Probe{DamageWatch: &b.repair.Damage, Of: topic.local()}
+	return repairer.Probe{DamageWatch: &b.repair.Damage, Of: topic}
 }

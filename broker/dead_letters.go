@@ -26,7 +26,7 @@ func (b *Broker) GuardsLetters(topic *meta.Topic) bool { return b.queues.GuardsL
 // CopySourcesIndex returns the index of metadata that lists the sources of the dead letters fetched from a topic so far,
 // or 0 if the topic is not guarded. Another broker must apply it before it authorizes their reader.
 func (b *Broker) CopySourcesIndex(topic *Topic) uint64 {
-	if !b.queues.GuardsCopies(topic.local()) {
+	if !b.queues.GuardsCopies(topic) {
 		return 0
 	}
 	return b.Image().Index
@@ -35,7 +35,7 @@ func (b *Broker) CopySourcesIndex(topic *Topic) uint64 {
 // finish ends a fetch that may have batches.
 func (f *Fetch) finish() {
 	for i := 0; i < len(f.Parts) && !f.internal && !f.guarded; i++ {
-		f.guarded = len(f.Parts[i].Batches) > 0 && f.broker.queues.GuardsCopies(f.Parts[i].Topic.local())
+		f.guarded = len(f.Parts[i].Batches) > 0 && f.broker.queues.GuardsCopies(f.Parts[i].Topic)
 	}
 	if f.guarded {
 		go f.finishGuarded()
@@ -58,5 +58,5 @@ func (f *Fetch) finishGuarded() {
 // AwaitCopySources returns nil once this broker's metadata lists the sources of the dead letters in batches of a
 // partition, or a retriable error after a short wait. The caller then authorizes the reader. Fetch calls it itself.
 func (b *Broker) AwaitCopySources(ctx context.Context, topic *Topic, partition int32, batches [][]byte) error {
-	return b.queues.AwaitCopySources(ctx, topic.local(), partition, batches)
+	return b.queues.AwaitCopySources(ctx, topic, partition, batches)
 }

@@ -29,7 +29,7 @@ func (b *Broker) CloseDisk(ctx context.Context, index int) error {
 	r.lockInTurn()
 	image, batch := b.Image(), r.newBatch(b.closing, 0)
 	for topic := range b.Topics() {
-		if slices.ContainsFunc(topic.logs(), func(at node.PartitionLog) bool { return at.Log != nil && at.Log.Disk() == index }) {
+		if slices.ContainsFunc(topic.Logs(), func(at node.PartitionLog) bool { return at.Log != nil && at.Log.Disk() == index }) {
 			batch.add(topic, topic.Topic)
 		}
 	}

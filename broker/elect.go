@@ -204,7 +204,7 @@ func (b *Broker) describeLog(s *survivor, topic *Topic) {
 		}
 		return
 	}
-	state := topic.localLog(s.Partition).State()
+	state := topic.LocalLog(s.Partition).State()
 	s.Committed, s.Unreadable = state.HighWatermark, state.Unreadable
 	if end := b.Image().RemoteEnd(topic.Topic, s.Partition); end > s.End {
 		s.Committed = end // it would continue there

@@ -211,7 +211,7 @@ func (f *Fetch) Start(ctx context.Context) {
 		}
 		if part.Redirected {
 			ends := log.Frontiers()
-			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.tiers.PossibleLogStart(part.Topic.local(), part.Partition, ends.Start)
+			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.tiers.PossibleLogStart(part.Topic, part.Partition, ends.Start)
 			failed = true
 			continue
 		}
@@ -314,7 +314,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		if err != nil && f.isRemote(to, from.Log) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage
 		}
-		start := f.broker.tiers.PossibleLogStart(to.Topic.local(), to.Partition, from.Frontiers.Start)
+		start := f.broker.tiers.PossibleLogStart(to.Topic, to.Partition, from.Frontiers.Start)
 		if f.beyondReplica(to, from) {
 			err = ErrNotLeader
 		}

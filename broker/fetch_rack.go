@@ -40,7 +40,7 @@ func (f *Fetch) source(part *FetchPart) (*engine.Log, error) {
 	switch local := f.inRack(image, b.options.NodeID); {
 	case err != nil && local && slices.Contains(p.ISR, b.options.NodeID):
 		// Without a lease this follower may have left the ISR unawares, and would leave the consumer waiting.
-		if log := part.Topic.localLog(part.Partition); log != nil && b.options.Cluster.LeaseValid() {
+		if log := part.Topic.LocalLog(part.Partition); log != nil && b.options.Cluster.LeaseValid() {
 			return log, nil
 		}
 	case err == nil && !local && !part.NoRedirect:

@@ -80,7 +80,7 @@ func (f *Fetch) checkStall() {
 			part.Err = errFetchStalled
 		} else {
 			ends := log.Frontiers()
-			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.tiers.PossibleLogStart(part.Topic.local(), part.Partition, ends.Start)
+			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.tiers.PossibleLogStart(part.Topic, part.Partition, ends.Start)
 		}
 		part.countFetch()
 	}

@@ -18,7 +18,7 @@ import (
 	"ringlog/meta"
 )
 
-// host implements the Host interface of each part. Its methods would be released API if they were Broker's.
+// host implements the Host interface of each part. Frontends cannot call the methods that it adds to Broker.
 type host struct{ *Broker }
 
 // initParts creates the parts and registers all peer calls.
@@ -122,16 +122,12 @@ func (h host) ConfirmLeader(ctx context.Context, topic *meta.Topic, partition in
 	return h.confirmLeader(ctx, topic, partition)
 }
 
-func (h host) EpochEnd(ctx context.Context, topic *node.Topic, partition, leaderEpoch, epoch int32) (int32, int64, error) {
-	return h.Broker.EpochEnd(ctx, (*Topic)(topic), partition, leaderEpoch, epoch)
-}
-
 func (h host) OffsetAt(ctx context.Context, topic *node.Topic, partition, leaderEpoch int32, timestamp int64, stable bool) (int64, error) {
 	list := h.ListOffset
 	if stable {
 		list = h.ListStableOffset
 	}
-	found, err := list(ctx, (*Topic)(topic), partition, leaderEpoch, timestamp)
+	found, err := list(ctx, topic, partition, leaderEpoch, timestamp)
 	return found.Offset, err
 }
 
@@ -144,7 +140,7 @@ func (h host) Read(ctx context.Context, r queue.Read) queue.ReadResult {
 	f.SkipRemoved, f.ReadCommitted, f.internal = r.SkipRemoved, r.ReadCommitted, r.Internal
 	f.BytesMax, f.Done = r.BytesMax, func(*Fetch) { close(done) }
 	part := f.Add()
-	part.Topic, part.Partition, part.Offset, part.BytesMax = (*Topic)(r.Topic), r.Partition, r.Offset, r.BytesMax
+	part.Topic, part.Partition, part.Offset, part.BytesMax = r.Topic, r.Partition, r.Offset, r.BytesMax
 	f.Start(ctx)
 	if !node.Receive(ctx, done) {
 		f.Cancel()
@@ -156,7 +152,7 @@ func (h host) Read(ctx context.Context, r queue.Read) queue.ReadResult {
 func (h host) Append(ctx context.Context, topic *node.Topic, partition int32, batch []byte) error {
 	result, p := make(chan error, 1), h.NewProduce()
 	p.Acks, p.Timeout, p.Done = AcksAll, rpc.ShareLetters.Timeout, func(p *Produce) { result <- p.Parts[0].Err }
-	*p.Add() = ProducePart{Topic: (*Topic)(topic), Partition: partition, Records: batch}
+	*p.Add() = ProducePart{Topic: topic, Partition: partition, Records: batch}
 	p.Start()
 	select {
 	case err := <-result:
@@ -195,8 +191,4 @@ func (h host) EndInGroups(coordinator int32, r *group.EndTransaction) transactio
 
 func (h host) PendingInGroups(ctx context.Context, coordinator int32) (*group.PendingTransactions, error) {
 	return AwaitGroup[*group.PendingTransactions](ctx, h.groups.ask(coordinator, new(group.ListTransactions)))
-}
-
-func (h host) Producers(ctx context.Context, topic *node.Topic, partition int32) ([]ActiveProducer, error) {
-	return h.Broker.Producers(ctx, (*Topic)(topic), partition)
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"ringlog/engine"
 	"ringlog/group/lag"
 	"ringlog/meta"
 )
@@ -28,19 +27,4 @@ func (b *Broker) CoordinatorNode(groupID string) (node int32, ok bool) {
 		return meta.NoLeader, false
 	}
 	return p.Leader, true
-}
-
-// LocalFrontiers returns the positions of this broker's replica of a partition, or false if it has no open one.
-func (t *Topic) LocalFrontiers(partition int32) (engine.Frontiers, bool) {
-	if log := t.localLog(partition); log != nil {
-		return log.Frontiers(), true
-	}
-	return engine.Frontiers{}, false
-}
-
-// RetainedSince estimates the time from which retention.ms counts for the record at offset, which
-// has the given timestamp. Unless the topic counts from timestamps, that is the time of its append:
-// between the first and the last batch of its segment, whatever its producer's clock says.
-func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64) int64 {
-	return t.local().RetainedSince(status, offset, timestamp)
 }

@@ -127,7 +127,7 @@ func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequ
 		if p.Leader != b.options.NodeID {
 			continue
 		}
-		reason, broken := (*Topic)(topic).storageFault(p.ID, disks)
+		reason, broken := storageFault(topic, p.ID, disks)
 		if reason == "" {
 			continue
 		}
@@ -147,8 +147,8 @@ func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequ
 }
 
 // storageFault returns why the local log rejects or holds up appends, or "". broken is false if it only lacks space.
-func (t *Topic) storageFault(partition int32, disks []engine.DiskStatus) (reason string, broken bool) {
-	switch at := &t.logs()[partition]; {
+func storageFault(t *Topic, partition int32, disks []engine.DiskStatus) (reason string, broken bool) {
+	switch at := &t.Logs()[partition]; {
 	case at.Err != nil:
 		return at.Err.Error(), true
 	case at.Log == nil:

@@ -38,14 +38,14 @@ func (r *reconciler) newBatch(ctx context.Context, budget int) *logBatch {
 // add queues the logs of a topic. previous is what this broker has served of it so far, or nil.
 func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 	r, b := x.r, x.r.broker
-	opened := (*Topic)(node.NewTopic(topic, r.defaults.Topic(topic)))
+	opened := node.NewTopic(topic, r.defaults.Topic(topic))
 	config, deferred := node.LogConfig(&opened.Config), 0
 	for i := range topic.Partitions {
-		partition, at := &topic.Partitions[i], &opened.logs()[i]
+		partition, at := &topic.Partitions[i], &opened.Logs()[i]
 		if !b.node.Hosts(partition) {
 			continue
 		}
-		id, log := b.node.LogID(partition), previous.localLog(partition.ID)
+		id, log := b.node.LogID(partition), previous.LocalLog(partition.ID)
 		current, _ := b.engine.Log(id)
 		var offline error // also while its disk is being recovered
 		if current != nil {
@@ -53,10 +53,10 @@ func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 		}
 		served := log != nil && log == current && offline == nil
 		if served && b.options.Cluster != nil && previous.Config == opened.Config {
-			*at = previous.logs()[i] // at most its role has changed
+			*at = previous.Logs()[i] // at most its role has changed
 			continue
 		}
-		if at.Counters = previous.countersOf(partition.ID); at.Counters == nil {
+		if at.Counters = previous.Counters(partition.ID); at.Counters == nil {
 			at.Counters = new(node.PartitionCounters)
 		}
 		if at.Err = offline; offline != nil {
@@ -89,8 +89,8 @@ func (x *logBatch) defers(previous *Topic, topic *meta.Topic, partition *meta.Pa
 	b := x.r.broker
 	id := b.node.LogID(partition)
 	var before node.PartitionLog
-	if previous != nil && int(partition.ID) < len(previous.logs()) && b.node.LogID(&previous.Partitions[partition.ID]) == id {
-		before = previous.logs()[partition.ID]
+	if previous != nil && int(partition.ID) < len(previous.Logs()) && b.node.LogID(&previous.Partitions[partition.ID]) == id {
+		before = previous.Logs()[partition.ID]
 	}
 	replica, _ := partition.Log(b.options.NodeID)
 	if _, open := b.engine.Log(id); open || replica.Made || topic.Internal || before.Err != nil {
@@ -150,7 +150,7 @@ func (x *logBatch) finish(image *meta.Image, deleted []*meta.Topic) {
 	x.runChanges()
 	for _, t := range x.topics {
 		opened := t.opened
-		if !slices.ContainsFunc(opened.logs(), func(at node.PartitionLog) bool { return at.Late }) {
+		if !slices.ContainsFunc(opened.Logs(), func(at node.PartitionLog) bool { return at.Late }) {
 			delete(r.late.topics, opened.ID)
 		} else if !r.late.topics[opened.ID] {
 			r.late.topics[opened.ID] = true
@@ -162,7 +162,7 @@ func (x *logBatch) finish(image *meta.Image, deleted []*meta.Topic) {
 			r.broker.log.Warn("flush.messages above 1: acknowledged records of this topic survive a crash of the process, not of the machine",
 				"topic", opened.Name, "flush.messages", opened.Config.FlushMessages, "flush.ms", opened.Config.FlushMillis)
 		}
-		r.topics.Put(opened.local())
+		r.topics.Put(opened)
 	}
 	r.backlog.end()
 	r.replicate(image, x.topics, deleted)

@@ -183,7 +183,7 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 		return nil, nil
 	}
 	size := &placedLog{LogSize{Topic: name.Topic, Partition: name.Partition}, b.node.LogID(partition)}
-	if at := &topic.logs()[name.Partition]; at.Log == nil {
+	if at := &topic.Logs()[name.Partition]; at.Log == nil {
 		if size.Err = at.Err; size.Err == nil || errors.Is(size.Err, engine.ErrDiskOffline) {
 			return nil, nil
 		}
@@ -196,7 +196,7 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 		status, err = b.engine.Status(ctx, size.id)
 	}
 	if errors.Is(context.Cause(ctx), errDiskStalled) { // its shard may be blocked
-		size.Bytes = topic.logs()[name.Partition].Log.Usage().StoredBytes
+		size.Bytes = topic.Logs()[name.Partition].Log.Usage().StoredBytes
 		return size, nil
 	}
 	if err != nil {
@@ -207,7 +207,7 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 	}
 	size.Bytes, size.Err = status.Bytes, status.Err
 	committed := status.Frontiers.HighWatermark
-	if role := topic.logs()[name.Partition].Log.State().Role; role.Kind == engine.RoleFollower {
+	if role := topic.Logs()[name.Partition].Log.State().Role; role.Kind == engine.RoleFollower {
 		committed = role.Limit
 	}
 	size.OffsetLag = max(committed-status.Frontiers.Next, 0)

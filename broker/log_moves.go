@@ -111,7 +111,7 @@ func (b *Broker) localReplica(name PartitionName) (*engine.Log, error) {
 	if _, ok := topic.Partition(name.Partition); !ok {
 		return nil, ErrUnknownPartition
 	}
-	switch at := &topic.logs()[name.Partition]; {
+	switch at := &topic.Logs()[name.Partition]; {
 	case at.Log != nil:
 		return at.Log, nil
 	case at.Err != nil:

@@ -133,10 +133,10 @@ func (l *MirrorLog) SetAsideBelow(ctx context.Context, offset int64) error {
 
 // DeleteBelow raises the start offset, whatever the cleanup policy.
 func (l *MirrorLog) DeleteBelow(ctx context.Context, offset int64) error {
-	if err := l.broker.tiers.Trim(ctx, l.topic.local(), l.partition, offset); err != nil {
+	if err := l.broker.tiers.Trim(ctx, l.topic, l.partition, offset); err != nil {
 		return err
 	}
-	if err := l.broker.repair.Deletions.Record(ctx, l.topic.local(), l.partition, l.log, offset); err != nil {
+	if err := l.broker.repair.Deletions.Record(ctx, l.topic, l.partition, l.log, offset); err != nil {
 		return err
 	}
 	return l.broker.engine.AdvanceStart(ctx, l.log.ID(), offset)

@@ -27,12 +27,12 @@ type complaint struct {
 // the time. It returns those that are. REQUIRES: mu is held.
 func (r *reconciler) complain(ctx context.Context, opened *Topic) complaints {
 	before, now := r.offline[opened.ID], complaints{}
-	for i := range opened.logs() {
+	for i := range opened.Logs() {
 		partition := &opened.Partitions[i]
 		last, was := before[partition.ID]
-		err := opened.logs()[i].Err
+		err := opened.Logs()[i].Err
 		switch {
-		case err == nil && was && opened.logs()[i].Log != nil:
+		case err == nil && was && opened.Logs()[i].Log != nil:
 			r.broker.log.Info("log is back online", "topic", opened.Name, "partition", partition.ID, "id", r.broker.node.LogID(partition))
 		case err == nil:
 		case ctx.Err() != nil: // the broker stops, and the log has no fault

@@ -213,5 +213,5 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 
 // Status describes a partition's log, including the segments in tiered storage.
 func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (engine.LogStatus, error) {
-	return b.tiers.LogStatus(ctx, topic.local(), partition)
+	return b.tiers.LogStatus(ctx, topic, partition)
 }

@@ -8,7 +8,7 @@ func (b *Broker) ListStableOffset(ctx context.Context, topic *Topic, partition, 
 	if err != nil {
 		return found, err
 	}
-	switch stable := topic.localLog(partition).Frontiers().Stable; {
+	switch stable := topic.LocalLog(partition).Frontiers().Stable; {
 	case timestamp == TimestampLatest:
 		found.Offset = min(found.Offset, stable)
 	case (timestamp >= 0 || timestamp == TimestampMax) && found.Offset >= stable:

@@ -66,11 +66,11 @@ func (r *recompressors) init(workers int) {
 // recompresses reports whether a part's batch has to be compressed anew. It may not be
 // checked yet: one that is no batch will be refused.
 func recompresses(part *ProducePart) bool {
-	if !part.Topic.local().Recompresses() {
+	if !part.Topic.Recompresses() {
 		return false
 	}
 	batch, _, err := record.Next(part.Records)
-	return err == nil && batch.Codec() != part.Topic.local().Codec()
+	return err == nil && batch.Codec() != part.Topic.Codec()
 }
 
 // recompress replaces a batch that was checked by one with the same records, producer and sequence
@@ -109,7 +109,7 @@ func (p *Produce) recompress(part *ProducePart) error {
 // recompressionOptions returns the header of a batch in the topic's compression.
 func recompressionOptions(batch record.Batch, topic *Topic) record.BuilderOptions {
 	return record.BuilderOptions{
-		Codec:         topic.local().Codec(),
+		Codec:         topic.Codec(),
 		Level:         topic.Config.CompressionLevel,
 		Idempotent:    batch.ProducerID() != record.NoProducerID,
 		ProducerID:    batch.ProducerID(),

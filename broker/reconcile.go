@@ -226,15 +226,14 @@ func (r *reconciler) publish(image *meta.Image) { r.topics.Publish(image, r.defa
 
 // topic returns the entry of the table for a topic of an image.
 func (r *reconciler) topic(of *meta.Topic) (*Topic, bool) {
-	topic, ok := r.topics.Get(of)
-	return (*Topic)(topic), ok
+	return r.topics.Get(of)
 }
 
 // openLog brings one log to where the image wants it.
 func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (*engine.Log, error) {
 	b := r.broker
 	id := b.node.LogID(partition)
-	if b.repair.Lost.Frozen(id) && previous.localLog(partition.ID) == nil {
+	if b.repair.Lost.Frozen(id) && previous.LocalLog(partition.ID) == nil {
 		return nil, repairer.ErrReplacing
 	}
 	log, open := b.engine.Log(id)
@@ -247,7 +246,7 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		if err != nil {
 			return nil, err
 		}
-	} else if previous.localLog(partition.ID) != log || node.LogConfig(&previous.Config) != config {
+	} else if previous.LocalLog(partition.ID) != log || node.LogConfig(&previous.Config) != config {
 		if err := b.configure(ctx, id, log, config); err != nil {
 			return nil, err
 		}
@@ -305,5 +304,5 @@ func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec
 func led(previous *Topic, partition *meta.Partition) bool {
 	old, ok := previous.Partition(partition.ID)
 	return ok && old.Leader == partition.Leader && old.LeaderEpoch == partition.LeaderEpoch &&
-		previous.logs()[partition.ID].Log != nil
+		previous.Logs()[partition.ID].Log != nil
 }

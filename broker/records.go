@@ -24,7 +24,7 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, err
 	}
 	// Readers could never pass a quarantined range, so every topic accepts its trim.
-	trim := b.repair.Damage.PlanRepairTrim(topic.local(), partition, log, offset)
+	trim := b.repair.Damage.PlanRepairTrim(topic, partition, log, offset)
 	repairs := trim != nil
 	if err := topic.CheckWritable(); err != nil && !repairs {
 		return -1, err
@@ -43,14 +43,14 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, fmt.Errorf("%w: %d, the high watermark of %s-%d is %d", ErrOffsetOutOfRange, offset, topic.Name, partition, frontiers.HighWatermark)
 	}
 	if repairs {
-		if err := b.repair.Damage.SetAsideTrimmed(topic.local(), partition, log, trim); err != nil {
+		if err := b.repair.Damage.SetAsideTrimmed(topic, partition, log, trim); err != nil {
 			return -1, err
 		}
 	}
-	if err := b.tiers.Trim(ctx, topic.local(), partition, offset); err != nil {
+	if err := b.tiers.Trim(ctx, topic, partition, offset); err != nil {
 		return -1, err
 	}
-	if err := b.repair.Deletions.Record(ctx, topic.local(), partition, log, offset); err != nil {
+	if err := b.repair.Deletions.Record(ctx, topic, partition, log, offset); err != nil {
 		return -1, err
 	}
 	if offset > frontiers.Start {

@@ -23,7 +23,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q adminwire.GapReq
 	if err != nil || b.node.RealEngine == nil {
 		return gaps, err
 	}
-	return b.repair.Damage.AcceptGap(ctx, topic.local(), log, q)
+	return b.repair.Damage.AcceptGap(ctx, topic, log, q)
 }
 
 // LostLogs returns the logs of this broker that are missing or corrupt, and that no leader can fill again. It does no I/O.

@@ -17,7 +17,7 @@ var errStaleTransactions = fmt.Errorf("%w: this replica is out of sync, so its o
 func (b *Broker) replicaLog(topic *Topic, partition, leaderEpoch int32) (*engine.Log, error) {
 	log, err := b.leaderLog(topic, partition, leaderEpoch)
 	if errors.Is(err, ErrNotLeader) && b.node.Hosts(&topic.Partitions[partition]) {
-		return topic.local().OnlineLog(partition)
+		return topic.OnlineLog(partition)
 	}
 	return log, err
 }

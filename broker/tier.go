@@ -18,7 +18,7 @@ func (b *Broker) Tier() *tier.Tier { return b.tiers.Tier }
 
 // LogStart returns the first offset in either tier, given the start of the local log.
 func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64 {
-	return b.tiers.LogStart(topic.local(), partition, localStart)
+	return b.tiers.LogStart(topic, partition, localStart)
 }
 
 // TierStatus describes the partitions of a tiered topic, asking their replicas. It returns none for other topics.
@@ -42,8 +42,8 @@ func (b *Broker) listTieredOffset(ctx context.Context, log *engine.Log, topic *T
 		return noOffset, err
 	}
 	localStart := log.Frontiers().Start
-	unchecked := b.tiers.MayRegain(topic.local(), partition, 0, localStart)
-	switch remote := b.node.RemoteLog(topic.local(), partition); {
+	unchecked := b.tiers.MayRegain(topic, partition, 0, localStart)
+	switch remote := b.node.RemoteLog(topic, partition); {
 	case unchecked && (timestamp >= 0 || timestamp == TimestampMax || timestamp == TimestampEarliest && remote.Empty()):
 		return noOffset, tiering.ErrRemoteUnchecked
 	case remote.Empty():

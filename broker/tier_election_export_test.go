@@ -19,5 +19,5 @@ func WrapRemoteStores(t *testing.T, wrap func(objstore.Store) objstore.Store) {
 // HasTakenLead is that of tiering.Service for partition 0.
 func (b *Broker) HasTakenLead(name string, epoch int32) bool {
 	topic, _ := b.Topic([]byte(name))
-	return b.tiers.HasTakenLead(topic.localLog(0), epoch)
+	return b.tiers.HasTakenLead(topic.LocalLog(0), epoch)
 }

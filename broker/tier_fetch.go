@@ -38,12 +38,12 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 	if part.Offset >= ends.Start {
 		return false
 	}
-	unchecked := b.tiers.MayRegain(part.Topic.local(), part.Partition, part.Offset, ends.Start) // first, so that start includes what the check has found
+	unchecked := b.tiers.MayRegain(part.Topic, part.Partition, part.Offset, ends.Start) // first, so that start includes what the check has found
 	start := b.LogStart(part.Topic, part.Partition, ends.Start)
 	switch {
 	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
 		part.Err = ErrNotLeader
-	case part.Offset < start && (!unchecked || part.Offset < b.node.RemoteLog(part.Topic.local(), part.Partition).Start):
+	case part.Offset < start && (!unchecked || part.Offset < b.node.RemoteLog(part.Topic, part.Partition).Start):
 		return false
 	case part.Offset < start:
 		part.Err = tiering.ErrRemoteUnchecked
@@ -121,7 +121,7 @@ func (f *Fetch) readRemote() (ready bool) {
 
 func (f *Fetch) readRemotePart(i int) error {
 	part := &f.Parts[i]
-	remote := f.broker.node.RemoteLog(part.Topic.local(), part.Partition)
+	remote := f.broker.node.RemoteLog(part.Topic, part.Partition)
 	read, err := f.remote.Load().Read(i, remote, part.Offset, min(part.BytesMax, f.read.BytesMax), remoteAheadBlocks/len(f.remoteParts), f.SkipRemoved)
 	if part.Batches, part.Bytes = read.Batches, read.Bytes; err == nil && f.ReadCommitted {
 		part.Aborted, err = withRecords(read.Aborted, part.Batches)

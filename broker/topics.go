@@ -252,7 +252,7 @@ func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.T
 // for the replicas of internal topics themselves.
 func (b *Broker) awaitsLogs(image *meta.Image, id meta.TopicID) bool {
 	topic, ok := image.TopicByID(id)
-	if served, err := b.TopicByID(id); err == nil && slices.ContainsFunc(served.logs(), func(at node.PartitionLog) bool { return at.Late || at.Deferred }) {
+	if served, err := b.TopicByID(id); err == nil && slices.ContainsFunc(served.Logs(), func(at node.PartitionLog) bool { return at.Late || at.Deferred }) {
 		return true
 	}
 	if !ok || topic.Internal || b.options.Cluster == nil {
@@ -284,17 +284,17 @@ func (b *Broker) offline(created *meta.Topic) error {
 		return nil // deleted meanwhile: it was there
 	}
 	count := 0
-	for i := range topic.logs() {
-		if topic.logs()[i].Err != nil {
+	for i := range topic.Logs() {
+		if topic.Logs()[i].Err != nil {
 			count++
-			err = topic.logs()[i].Err
+			err = topic.Logs()[i].Err
 		}
 	}
 	if count == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: topic %q exists, but %d of its %d logs could not be created and will be retried: %w",
-		ErrLogOffline, created.Name, count, len(topic.logs()), err)
+		ErrLogOffline, created.Name, count, len(topic.Logs()), err)
 }
 
 // DeletedTopic answers one topic of DeleteTopics.

@@ -71,7 +71,7 @@ func (b *Broker) servedPartition(name, key string) (*meta.Partition, error) {
 	p, err := b.node.CoordinatorPartition(name, key)
 	if err == nil && b.CutOff() {
 		topic, _ := b.Topic([]byte(name))
-		if log := topic.localLog(p.ID); log != nil && log.State().Role.Isolated {
+		if log := topic.LocalLog(p.ID); log != nil && log.State().Role.Isolated {
 			return nil, fmt.Errorf("%w: this broker cannot reach the metadata quorum or an in-sync replica", ErrNotCoordinator)
 		}
 	}

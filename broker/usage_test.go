@@ -10,8 +10,8 @@ import (
 
 // Leaders change in every rolling restart. That must not look like rejected records.
 func TestRequestsForAFormerLeaderAreNoErrors(t *testing.T) {
-	topic := (*Topic)(node.NewTopic(&meta.Topic{Partitions: make([]meta.Partition, 1)}, meta.TopicConfig{}))
-	topic.logs()[0].Counters = new(node.PartitionCounters)
+	topic := node.NewTopic(&meta.Topic{Partitions: make([]meta.Partition, 1)}, meta.TopicConfig{})
+	topic.Logs()[0].Counters = new(node.PartitionCounters)
 	for _, err := range []error{nil, ErrNotLeader, fmt.Errorf("append: %w", ErrReplicaNotLeader), ErrNotEnoughReplicas} {
 		(&Produce{Parts: []ProducePart{{Topic: topic, Err: err}}}).countErrors()
 		(&FetchPart{Topic: topic, Err: err}).countFetch()

@@ -12,24 +12,18 @@ import (
 // change of the topic makes another.
 //
 // It embeds a *meta.Topic. Its field Config, a meta.TopicConfig, is what holds for the topic, set on it or by default.
-type Topic node.Topic
-
-func (t *Topic) local() *node.Topic                   { return (*node.Topic)(t) }
-func (t *Topic) logs() []node.PartitionLog            { return t.local().Logs() }
-func (t *Topic) localLog(partition int32) *engine.Log { return t.local().LocalLog(partition) }
+type Topic = node.Topic
 
 // Topic returns the topic of that name, or ErrUnknownTopic. name may be part of a
 // request: it is not kept, and the call does not allocate.
 func (b *Broker) Topic(name []byte) (*Topic, error) {
-	topic, err := b.node.Topic(name)
-	return (*Topic)(topic), err
+	return b.node.Topic(name)
 }
 
 // TopicByID returns the topic with that id, or ErrUnknownTopicID. The call does
 // not allocate.
 func (b *Broker) TopicByID(id meta.TopicID) (*Topic, error) {
-	topic, err := b.node.TopicByID(id)
-	return (*Topic)(topic), err
+	return b.node.TopicByID(id)
 }
 
 // Topics visits the topics that requests see, in no order.
@@ -50,5 +44,5 @@ func (b *Broker) WatchImage() (*meta.Image, <-chan struct{}) { return b.node.Wat
 const LeaderEpochAny = node.LeaderEpochAny
 
 func (b *Broker) leaderLog(topic *Topic, id, epoch int32) (*engine.Log, error) {
-	return b.node.LeaderLog(topic.local(), id, epoch)
+	return b.node.LeaderLog(topic, id, epoch)
 }

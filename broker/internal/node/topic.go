@@ -137,7 +137,9 @@ func tieredLogConfig(c meta.TopicConfig) engine.LogConfig {
 	return config
 }
 
-// RetainedSince implements broker.Topic.RetainedSince.
+// RetainedSince estimates the time from which retention.ms counts for the record at offset, which
+// has the given timestamp. Unless the topic counts from timestamps, that is the time of its append:
+// between the first and the last batch of its segment, whatever its producer's clock says.
 func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64) int64 {
 	if t.Config.RetentionByRecord && timestamp >= 0 {
 		return timestamp
