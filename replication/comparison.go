@@ -67,7 +67,14 @@ func (c comparison) missed(broker int32) bool {
 // givenUp reports whether an unclean election has given up what only s holds.
 func (c comparison) givenUp(s *LogSummary) bool {
 	review, _ := c.p.Review(s.Broker)
-	return review.Accepted
+	return review.Accepted || c.undated(s) && c.p.Overrules(s.Epochs.Last())
+}
+
+// undated reports whether s is under a review that does not say what it has missed. That may include unclean elections
+// and deletions from before the level floor, which left no review and no record.
+func (c comparison) undated(s *LogSummary) bool {
+	review, found := c.p.Review(s.Broker)
+	return found && review.Since == 0
 }
 
 // foreignFrom returns where the batches begin that s cannot have received in the history that the metadata knows,
@@ -184,6 +191,8 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 		return false
 	case s.HighWatermark > common:
 		return true
+	case c.undated(s) && s.Start < other.Start && c.p.Deleted == (meta.Deletion{}):
+		return false // it may have records that a user has deleted
 	case common == other.End:
 		return s.End > other.End
 	}

@@ -26,8 +26,7 @@ import (
 //     has older records at those offsets.
 //   - The winner. A review stores the end and the epochs of the log that won. They show where the logs diverge after
 //     the leader has deleted those records, and how old a leader's log is after it has restarted.
-//   - Deletions. If an eligible replica, or two others, start later than the winner, the verdict stores that offset and
-//     the leader deletes up to it. It covers only batches that existed then.
+//   - Deletions. The metadata records those of users, and the winner repeats them.
 
 // sinceElection stands for the new leader epoch in the reviews of an election, until the Elector has chosen it.
 const sinceElection = -1
