@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -35,10 +36,24 @@ func (s *Server) raiseToFloor(ctx context.Context) error {
 // recordLevel raises the directory's format version to the feature level, so that an older release refuses the
 // directory before it changes anything. Calls must not overlap.
 func (s *Server) recordLevel(image *meta.Image) error {
-	if image.Level() <= s.disks.recordedLevel {
-		return nil
+	if image.Level() > s.disks.recordedLevel {
+		if err := s.disks.raiseFormat(image); err != nil {
+			return err
+		}
 	}
-	return s.disks.raiseFormat(image)
+	if s.disks.recordedLevel >= meta.LevelFloor && !s.config.isController() { // the engine opens before the raise
+		s.engine.EnableStaging()
+		s.engine.EnableEpochCheckpoints()
+	}
+	return nil
+}
+
+// recordLevelAtStartup lets a node with a full disk start, so that retention can free space. followLevel retries.
+func (s *Server) recordLevelAtStartup(image *meta.Image) error {
+	if err := s.recordLevel(image); !datadir.IsFull(err) {
+		return err
+	}
+	return nil
 }
 
 func (s *Server) followLevel(image *meta.Image) {

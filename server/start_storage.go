@@ -217,12 +217,7 @@ func (s *Server) openController(ctx context.Context) error {
 		return err
 	}
 	s.disks.recordedLevel = max(s.identity.level, meta.LevelInitial)
-	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
-	if err == nil && !s.config.isController() {
-		// The engine opened before the raise. Releases that cannot read these formats reject the directory only from here on.
-		s.engine.EnableStaging()
-		s.engine.EnableEpochCheckpoints()
-	}
+	err = errors.Join(s.awaitQuorum(ctx), s.recordLevelAtStartup(opened.Image()))
 	if err == nil && s.cluster != nil {
 		s.metadata.noteReplacedMetadata()
 		s.background.Go(s.metadata.watchReplaced)
