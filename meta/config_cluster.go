@@ -12,7 +12,7 @@ var clusterConfigs = []*ConfigKey{
 		Documentation: "Interval between heartbeats to the controller, capped at a quarter of broker.session.timeout.ms."},
 	{Name: "ringlog.leader.silence.ms", Type: ConfigInt, Default: "2000", check: checkLeaderSilence, decider: DecidedByEachNode,
 		Documentation: "How long a majority of the voters may hear nothing from a partition leader before it is replaced, in milliseconds; at least 1500. " +
-			"It needs three voters and feature level 3. 0 turns this off, and is the default if broker.session.timeout.ms or broker.heartbeat.interval.ms is set."},
+			"It needs three voters. 0 turns this off, and is the default if broker.session.timeout.ms or broker.heartbeat.interval.ms is set."},
 	{Name: "initial.broker.registration.timeout.ms", Type: ConfigInt, Default: "60000", check: atLeast(1), decider: DecidedByEachNode,
 		Documentation: "How long a node with an empty data directory tries to found or join a cluster before it exits. Unless this is set, a founding node waits without limit for the other founders to start."},
 	{Name: "ringlog.discard.last.copies", Type: ConfigBoolean, Default: "false", decider: DecidedByEachNode,
@@ -22,7 +22,7 @@ var clusterConfigs = []*ConfigKey{
 	{Name: ReviewedAccessConfig, Type: ConfigString, Default: "", decider: DecidedByEachNode,
 		Documentation: "Approves a cluster's users and ACLs for logs whose metadata is lost. A node that waits for this logs the value."},
 	{Name: KeepSecurityConfig, Type: ConfigBoolean, Default: "true", decider: DecidedByEachNode,
-		Documentation: "Whether the node starts to record which of SASL, TLS, client certificates and ACLs it has. From then on it does not start if it lacks one, even with false. An explicit true also holds the other nodes to its record, and needs feature level 3."},
+		Documentation: "Whether the node starts to record which of SASL, TLS, client certificates and ACLs it has. From then on it does not start if it lacks one, even with false. An explicit true also holds the other nodes to its record."},
 	{Name: RemoveSecurityConfig, Type: ConfigList, Default: "", decider: DecidedByEachNode,
 		Documentation: "Approves turning off recorded security: any of sasl, tls and certificates, each with a number, as in sasl:1. A node that needs this prints the value. A number expires when the protection is on again. The number for sasl also covers ACLs. Implies ringlog.keep.security=true."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true", decider: DecidedByController,

@@ -43,7 +43,7 @@ const authorizerRemedy = "set authorizer.class.name and super.users as on the br
 var (
 	errUnenforcedACLs = errors.New("the cluster has ACLs, but this node does not enforce them: " + authorizerRemedy)
 	errOnlyNodes      = errors.New("without an authorizer, the peer port serves only tools with the nodes' certificate or login: use those, or " + authorizerRemedy)
-	errAnonymous      = errors.New("a broker is secured, or has not reported its settings at feature level 3, so this controller serves no anonymous tool: connect to a broker, or " + authorizerRemedy)
+	errAnonymous      = errors.New("a broker is secured, or has not reported its settings, so this controller serves no anonymous tool: connect to a broker, or " + authorizerRemedy)
 )
 
 // sharedSettings returns what other nodes need to know of this node's static settings.

@@ -129,7 +129,6 @@ var (
 	ConsoleTransactions = define("view.console.transactions", 0, readOnly)
 	ConsoleSalvage      = define("view.console.salvage", 0, readOnly)
 	ConsoleClients      = define("view.console.clients", 0, readOnly)
-	ConsoleProduce      = define("view.console.produce", 0, 0)
 	ConsoleCommit       = define("view.console.commit", 0, 0)
 )
 
