@@ -190,8 +190,3 @@ func (e *Engine) BackgroundPace() (pace pacing.Pace) {
 	}
 	return pace
 }
-
-// BackgroundPace is Engine.BackgroundPace for the log's disk alone.
-func (l *Log) BackgroundPace() pacing.Pace {
-	return l.engine.shards[l.home.Load()].volume.writes.pace()
-}

@@ -241,6 +241,9 @@ func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
 func TestFeatureTableOfTheManual(t *testing.T) {
 	want := "| Feature | Level | Standalone | Description |\n|---|---|---|---|\n"
 	for _, f := range meta.Features() {
+		if meta.LevelFloor.Has(f) {
+			continue
+		}
 		use := map[bool]string{true: "on demand", false: "when finalized"}[f.OnDemand()]
 		want += fmt.Sprintf("| `%s` | %d | %s | %s |\n", f, f.Level(), use, f.Description())
 	}
