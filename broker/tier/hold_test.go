@@ -105,6 +105,10 @@ func TestCopyOfAnUnclaimedStoreKeepsTheOriginalsRecords(t *testing.T) {
 			r := newRig(t).withRemoteSegment().at(1).unclaimed()
 			c := r.copyAt(2)
 			act(c)
+			c.expectNoChange(errMoved)
+			if rejection := c.take(meta.TakeoverIfComplete); rejection != "" {
+				t.Fatal(rejection)
+			}
 			c.at(2).upkeep()
 			r.expectMismatch(errOtherOwner)
 			if rejection := r.take(meta.TakeoverIfComplete); rejection != "" {

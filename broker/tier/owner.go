@@ -128,6 +128,9 @@ func (o *owner) survey(ctx context.Context, now time.Time) (*meta.Image, []meta.
 	if err = cmp.Or(err, holdsErr); err == nil {
 		err = o.checkUnknownSegments(ctx, image, now)
 	}
+	if err == nil && o.place.moved() && !image.RemoteStore().Claimed() && hasUsedStore(image) {
+		err = errMoved
+	}
 	return image, found, err
 }
 

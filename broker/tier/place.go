@@ -16,6 +16,10 @@ import (
 // markers in the store. Another place proves that the directory was copied, and the same mount proves that it was not.
 // Between the two, the site (site.go) says whether a block-level clone is probable.
 
+// errMoved keeps a copy from claiming a store that has never been claimed. Its original may still run at feature level 1,
+// where it renews no claim that would show that.
+var errMoved = fmt.Errorf("%w: this broker's data directory was copied or replaced since it used the store; if the original is gone for good, run ringlog tier take", errMismatch)
+
 // marker is what the store has of one kind of a broker's markers.
 type marker struct {
 	// key is that of this process's marker, or empty if it has none. marked says that the store has it.
