@@ -170,11 +170,6 @@ func (i *Image) overruleDisputes(p *Partition, leader int32) {
 	p.Unused = nil // the new leader may use them
 }
 
-// Overrules reports whether an unclean election has given up what a log with that last epoch has beyond the leader's.
-func (p *Partition) Overrules(lastEpoch int32) bool {
-	return p.UncleanEpoch > max(lastEpoch, 0) && !p.Resynced
-}
-
 // forgetSettled drops what no longer applies to replicas that are in sync or gone.
 func (p *Partition) forgetSettled() {
 	p.Resynced = p.Resynced || p.UncleanEpoch > 0 && len(p.ISR) == len(p.Replicas)

@@ -67,14 +67,15 @@ func (c comparison) missed(broker int32) bool {
 // givenUp reports whether an unclean election has given up what only s holds.
 func (c comparison) givenUp(s *LogSummary) bool {
 	review, _ := c.p.Review(s.Broker)
-	return review.Accepted || c.undated(s) && c.p.Overrules(s.Epochs.Last())
+	return review.Accepted
 }
 
-// undated reports whether s is under a review that does not say what it has missed. That may include unclean elections
-// and deletions from before the level floor, which left no review and no record.
-func (c comparison) undated(s *LogSummary) bool {
+// mayHaveMissedTrim reports whether s has records that other has deleted, and went uncompared below the level floor,
+// where the metadata recorded no deletion. Only such a replica has a review without an epoch or a dispute.
+func (c comparison) mayHaveMissedTrim(s, other *LogSummary) bool {
 	review, found := c.p.Review(s.Broker)
-	return found && review.Since == 0
+	disputes := slices.ContainsFunc(c.p.Disputes, func(d meta.Dispute) bool { return d.Broker == s.Broker })
+	return found && review.Since == 0 && !disputes && s.Start < other.Start && c.p.Deleted == (meta.Deletion{})
 }
 
 // foreignFrom returns where the batches begin that s cannot have received in the history that the metadata knows,
@@ -191,8 +192,8 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 		return false
 	case s.HighWatermark > common:
 		return true
-	case c.undated(s) && s.Start < other.Start && c.p.Deleted == (meta.Deletion{}):
-		return false // it may have records that a user has deleted
+	case c.mayHaveMissedTrim(s, other):
+		return false
 	case common == other.End:
 		return s.End > other.End
 	}

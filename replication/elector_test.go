@@ -27,8 +27,9 @@ func TestElectionComparesLogs(t *testing.T) {
 	for name, c := range map[string]struct {
 		elr, down, replaced, original []int32
 		reviews                       []meta.Review
+		disputes                      []meta.Dispute
 		logs                          []*LogSummary
-		want, overdue, uncleanEpoch   int32
+		want, overdue                 int32
 		stale                         []int32
 	}{
 		"the longest eligible log": {elr: []int32{1, 2}, down: []int32{3},
@@ -53,8 +54,8 @@ func TestElectionComparesLogs(t *testing.T) {
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0).from(3), summaryOf(2, 5, 9, 0, 0)}, want: 2, overdue: 2},
 		"not if it may have missed an unrecorded deletion": {elr: []int32{1, 3}, down: []int32{3}, reviews: []meta.Review{{Broker: 2}},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0).from(3), summaryOf(2, 5, 9, 0, 0)}, want: 1, overdue: 1},
-		"nor an unclean election that left no review": {elr: []int32{1}, down: []int32{3}, reviews: []meta.Review{{Broker: 2}}, uncleanEpoch: 2,
-			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 9, 9, 0, 0)}, want: 1, overdue: 1},
+		"but a longer log that disputes, after retention": {elr: []int32{1, 3}, down: []int32{3}, reviews: []meta.Review{{Broker: 2}}, disputes: []meta.Dispute{{Broker: 2}},
+			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0).from(3), summaryOf(2, 5, 9, 0, 0)}, want: 2, overdue: 2},
 		"not what an unclean election gave up": {elr: []int32{1}, down: []int32{3}, reviews: []meta.Review{{Broker: 2, Since: 2, Accepted: true}},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 9, 9, 0, 0)}, want: 1, overdue: 1},
 		"never without an eligible log": {elr: []int32{3}, down: []int32{3},
@@ -74,7 +75,7 @@ func TestElectionComparesLogs(t *testing.T) {
 			r := &rig{T: t, image: meta.NewImage()}
 			r.commit(meta.FormatCluster{ClusterID: "c"})
 			r.commit(meta.RaiseLevel{Level: meta.LevelFloor})
-			p := &meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2, 3}, ELR: c.elr, Reviews: c.reviews, UncleanEpoch: c.uncleanEpoch}
+			p := &meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2, 3}, ELR: c.elr, Reviews: c.reviews, Disputes: c.disputes}
 			if c.original != nil {
 				p.Original, p.Target = c.original, p.Replicas
 			}
