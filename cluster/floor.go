@@ -7,6 +7,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -43,19 +44,10 @@ func checkReleases(image *meta.Image, seen []sighting) error {
 	return nil
 }
 
-// checkFloor is the part of Verify that keeps an upgrade from harming the cluster. seen has the voters and seeds.
-func (n *Node) checkFloor(ctx context.Context, seen []sighting) error {
+// checkOtherReleases extends checkReleases to the members without a vote. seen has the voters and seeds.
+func (n *Node) checkOtherReleases(ctx context.Context, seen []sighting) error {
 	stored := n.options.Stored
-	if stored.ClusterID == "" {
-		return nil
-	}
-	if n.options.Role.Wanted == meta.RoleController && !stored.Finalized(meta.FeatureControllerSettings) {
-		// Other nodes may have raised the level while this one was down.
-		if err := checkWeakening(map[int32]map[string]string{n.id(): n.options.Settings}); err != nil {
-			return err
-		}
-	}
-	if stored.Level() >= meta.LevelPeerMin { // no older release can be a member
+	if stored.ClusterID == "" || stored.Level() >= meta.LevelPeerMin { // no older release can be a member
 		return nil
 	}
 	others := n.probeWhere(ctx, stored, func(m meta.Member) string {
@@ -65,6 +57,16 @@ func (n *Node) checkFloor(ctx context.Context, seen []sighting) error {
 		return m.PeerAddress
 	})
 	return checkReleases(stored, append(others, view{n.identity(), stored, seen}.members()...))
+}
+
+// CheckOwnSettings stops a dedicated controller that has missed the raise, or is about to make it, if brokers would then
+// inherit a setting that weakens durability. It must precede Verify or a rejoin.
+func (n *Node) CheckOwnSettings() error {
+	stored := n.options.Stored
+	if n.options.Role.Wanted != meta.RoleController || stored.ClusterID == "" || stored.Finalized(meta.FeatureControllerSettings) {
+		return nil
+	}
+	return checkWeakening(map[int32]map[string]string{n.id(): n.options.Settings})
 }
 
 // raiseToFloor repeats its checks before each attempt, because other nodes may start meanwhile.
@@ -79,7 +81,7 @@ func (n *Node) raiseToFloor(ctx context.Context) error {
 			return err
 		}
 		if known {
-			if _, err = n.attempt(ctx, meta.RaiseLevel{Level: meta.LevelFloor}); err == nil {
+			if _, err = n.attempt(ctx, floorCommand(n.image())); err == nil {
 				return nil
 			}
 		}
@@ -89,6 +91,16 @@ func (n *Node) raiseToFloor(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// floorCommand returns the raise. It becomes the cluster's first revision, which must differ from that of another raise
+// of the same backup. A cluster ignores the random generation, but the revision's checksum covers it.
+func floorCommand(image *meta.Image) meta.RaiseLevel {
+	command := meta.RaiseLevel{Level: meta.LevelFloor}
+	if image.Clustered() {
+		_, _ = rand.Read(command.Generation[:]) // never fails
+	}
+	return command
 }
 
 // checkInheritedSettings fails if the raise could make brokers inherit a setting that weakens durability. They inherit

@@ -44,3 +44,11 @@ func TestOnlyWeakeningSettingsStopTheRaise(t *testing.T) {
 	expect(t, "weakening", checkWeakening(map[int32]map[string]string{1: harmless, 2: weakening}),
 		": min.insync.replicas=1 on node 2, unclean.leader.election.enable=true on node 2;")
 }
+
+func TestTwoRaisesOfOneBackupAreDifferentRevisions(t *testing.T) {
+	backup := threeVoters(t)
+	first, second := applied(t, backup, floorCommand(backup)), applied(t, backup, floorCommand(backup))
+	if !second.LacksChangesOf(first) || second.Generation() != backup.Generation() {
+		t.Errorf("revisions %v and %v, generation %x", first.Revision(), second.Revision(), second.Generation())
+	}
+}

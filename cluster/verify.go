@@ -132,7 +132,7 @@ func (n *Node) Verify(ctx context.Context) error {
 	}
 	n.verified = seen
 	v := view{self, stored, seen}
-	return cmp.Or(v.check(), n.options.Role.checkStored(stored, n.id()), n.checkProtections(v.members()...), n.checkFloor(ctx, seen))
+	return cmp.Or(v.check(), n.options.Role.checkStored(stored, n.id()), n.checkProtections(v.members()...), n.checkOtherReleases(ctx, seen))
 }
 
 // view is what a starting node knows: its own metadata, and the nodes that respond.

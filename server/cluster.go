@@ -87,6 +87,9 @@ func (s *Server) verifyCluster(ctx context.Context) error {
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
+	if err := s.cluster.CheckOwnSettings(); err != nil {
+		return err
+	}
 	if s.found.rejoining = s.found.rejoining || markedForRejoin(s.config.DataDir); s.found.rejoining {
 		return s.metadata.rejoinCluster(ctx)
 	}
