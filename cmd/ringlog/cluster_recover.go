@@ -21,7 +21,7 @@ func newClusterRecover(app *application) *cobra.Command {
 		Short: "Rebuild a cluster from one node after most voters lost their disks",
 		Long: `Make a stopped node the only voter of its cluster. Then start all nodes as usual, the lost ones with empty data directories. The cluster has the records and group offsets that this node holds; anything acknowledged after it stopped is lost.
 
-The command names the partitions that need cluster elect --unclean. It deletes no record, asks no question, and refuses while a majority of the voters respond. It raises feature level 1 to 2.
+The command names the partitions that need cluster elect --unclean. It deletes no record, asks no question, and refuses while a majority of the voters respond.
 
 If several nodes kept their data, recover the one with the highest term and index in --dry-run, and use --join on the others.`,
 		Example: `  ringlog cluster recover --data-dir /var/lib/ringlog --dry-run
