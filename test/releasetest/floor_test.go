@@ -154,6 +154,7 @@ func (c storedCluster) putBack(archive string, nodes ...*devcluster.Node) {
 }
 
 func TestBackupFromBelowTheFloorOpens(t *testing.T) {
+	testenv.SoakOnly(t)
 	forEachOldCluster(t, "cluster-stopped", firstClustered, func(t *testing.T, f clusterFixture, release string) {
 		c, listing := f.unpack(t, release), f.listing(release)
 		c.start()
@@ -232,6 +233,7 @@ func TestBrokerSurvivesKillsDuringTheRaise(t *testing.T) {
 }
 
 func TestClusterSurvivesKillsDuringTheRaise(t *testing.T) {
+	testenv.SoakOnly(t)
 	forEachOldCluster(t, "cluster-killed", firstWithQueues, func(t *testing.T, f clusterFixture, release string) {
 		c := f.unpack(t, release)
 		var dataDirs []string
@@ -251,6 +253,7 @@ func TestClusterSurvivesKillsDuringTheRaise(t *testing.T) {
 
 // The oldest peer serves a fixture at the fixture's level. The dedicated controller, if there is one, is upgraded last.
 func TestUnfinalizedClusterUpgradesAndRollsBackUnderLoad(t *testing.T) {
+	testenv.SoakOnly(t)
 	forEachOldCluster(t, "cluster-stopped", firstClustered, func(t *testing.T, f clusterFixture, release string) {
 		old, current := releasedBinary(t, oldestPeer), ringlogtest.Binary(t)
 		options := drill.Options{Partitions: 3, Transactions: true, Interval: testenv.Volume(300*time.Millisecond, 100*time.Millisecond),
