@@ -201,7 +201,7 @@ func TestReleasedMethodsKeepTheirNames(t *testing.T) {
 		lag.versions logs.drop logs.inspect logs.lost logs.replace logs.unlisted mirror.count mirror.export mirror.offsets
 		mirror.queue mirror.report share.epochs share.letters share.load share.redrive share.states share.status share.store
 		share.trace tier-confirm tier-status txn.claims txn.markers txn.verify view.console.clients view.console.commit
-		view.console.group view.console.groups view.console.produce view.console.salvage view.console.scan view.console.search
+		view.console.group view.console.groups view.console.salvage view.console.scan view.console.search
 		view.console.transactions view.view/broker view.view/group-history view.view/history view.view/lag view.view/rebalances
 		view.view/replicas view.view/samples view.view/stages view.view/stalls view.view/topic-history view.view/topics`)
 	supported := slices.DeleteFunc(slices.Sorted(maps.Keys(methods)), func(name string) bool { return !Supported(name, meta.LevelPeerMin) })

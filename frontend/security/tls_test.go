@@ -16,7 +16,7 @@ import (
 
 // store returns the path of a file that pemstore/testdata/generate.sh wrote. Its keys are for CN=localhost.
 func store(name string) string {
-	path, _ := filepath.Abs(filepath.Join("pemstore", "testdata", name))
+	path, _ := filepath.Abs(filepath.Join("../../internal/auth/pemstore/testdata", name))
 	return path
 }
 

@@ -28,7 +28,7 @@ var periodic = []string{
 }
 
 // perShard are the sites whose state belongs to a shard. With one shard, all lanes share it.
-var perShard = []string{"engine", "replica", "replication", "server.(*followerConn).", "internal/poll.", "internal/auth/tlsconn.WriteBuffers", "internal/base/stages.(*Thread)"}
+var perShard = []string{"engine", "engine/replica", "replication", "server.(*followerConn).", "internal/poll.", "internal/auth/tlsconn.WriteBuffers", "internal/base/stages.(*Thread)"}
 
 // budgets bound the costs of one request on three nodes together, with any number of shards.
 var budgets = []struct {
