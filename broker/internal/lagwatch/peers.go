@@ -15,8 +15,6 @@ import (
 	"ringlog/meta"
 )
 
-const lagSnapshotTimeout = time.Second
-
 // lagQuery asks a leader where a group's committed offsets lie in its logs.
 type lagQuery struct {
 	Topic     [16]byte
