@@ -140,8 +140,9 @@ func TestNativeQuotas(t *testing.T) {
 	must(conn.Write(nativeFrame(wire.KindPing, &wire.Empty{})))
 	receive(conn, wire.KindPing)
 	expectSilence(conn)
-	if count, seconds := f.metric("throttles"), f.metric("throttled_seconds"); count != 4 || seconds != 181 {
-		t.Errorf("counted %v throttles of %v s, want 4 of 181 s", count, seconds)
+	// Three pauses last a minute. That of the request quota lasts a second, and is renewed if the test takes longer.
+	if count, seconds := f.metric("throttles"), f.metric("throttled_seconds"); count != 4 || seconds < 181 || seconds >= 240 {
+		t.Errorf("counted %v throttles of %v s, want 4 of at least 181 s", count, seconds)
 	}
 }
 
