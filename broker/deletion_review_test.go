@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -101,6 +102,20 @@ func TestDeletionByAUserReachesAnAbsentFollower(t *testing.T) {
 			c.expectFollower(3, offset, 0)
 		})
 	}
+}
+
+// Below feature level 3, a leader of release 0.8.0 remembered a user's deletion without recording it.
+func TestFollowersAdoptADeletionThatOnlyTheirLeaderReports(t *testing.T) {
+	withThreeRecords(t, func(c *clusterRig) {
+		deleted := fmt.Appendf(nil, `"Start":2,"Deleted":{"Offset":2,"Epoch":%d},`, c.orders().LeaderEpoch)
+		c.changeResponses("broker.readable", func(response []byte) ([]byte, error) {
+			return bytes.Replace(response, []byte(`"Start":2,`), deleted, 1), nil
+		})
+		c.deleteAlone(2)
+		pass(4 * time.Second)
+		c.expectFollower(2, 2, 0)
+		c.expectFollower(3, 2, 0)
+	})
 }
 
 func TestFollowerLearnsOfAShorterRetentionBeforeItReports(t *testing.T) {

@@ -328,6 +328,19 @@ func TestUncleanElectionsOnAControllerStopTheRaise(t *testing.T) {
 	c.expectLevel(levelFloor, true)
 }
 
+// A rejoin installs the quorum's metadata, in which other nodes may have raised the level.
+func TestUncleanElectionsOnAControllerStopItsRejoin(t *testing.T) {
+	t.Parallel()
+	const release, setting = firstWithQueues, "unclean.leader.election.enable=true"
+	f := clusterFixtures[0]
+	f.reserve(t)
+	c := f.unpack(t, release)
+	controller := c.Controllers[0]
+	controller.Argv = append(controller.Argv, "--set", setting)
+	c.run("", "cluster recover --join --data-dir "+controller.DataDir)
+	expectRejectedStartup(t, controller, fmt.Sprint(setting, " on node ", controller.ID))
+}
+
 func TestNodeDoesNotStartAmongOlderPeers(t *testing.T) {
 	t.Parallel()
 	old, f := releasedBinary(t, firstWithOverlap), clusterFixtures[0]
@@ -337,12 +350,15 @@ func TestNodeDoesNotStartAmongOlderPeers(t *testing.T) {
 			c := f.unpack(t, release)
 			c.startWith(old)
 			node := c.Nodes[2]
-			must(t, node.Stop())
-			expectRejectedStartup(t, node, "upgrade every node to 0.8.0 first")
-			if level := recordedLevel(t, node.DataDir); level != levels[release] {
-				t.Errorf("the directory is at level %d, want %d", level, levels[release])
+			// A dedicated controller is the only voter and seed, so it must find the brokers in its metadata.
+			for _, upgraded := range append([]*devcluster.Node{node}, c.Controllers...) {
+				must(t, upgraded.Stop())
+				expectRejectedStartup(t, upgraded, "upgrade every node to 0.8.0 first")
+				if level := recordedLevel(t, upgraded.DataDir); level != levels[release] {
+					t.Errorf("the directory of node %d is at level %d, want %d", upgraded.ID, level, levels[release])
+				}
+				c.start()
 			}
-			c.start()
 			expectContents(t, f.listing(release), c.contents())
 			c.expectOwnCopies(node)
 		})
