@@ -54,7 +54,7 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	}
 	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.followFix(s, false)
 	if !acted && unchanged >= remedyRounds {
-		acted = o.endWait(s) || o.removeAbsent(s) || o.followFix(s, true) || o.electUnlisted(s) || o.finishMirror(s)
+		acted = o.endWait(s) || o.restartLeftBehind(s) || o.removeAbsent(s) || o.followFix(s, true) || o.electUnlisted(s) || o.finishMirror(s)
 	}
 	if !acted && unchanged >= 3*remedyRounds/2 {
 		acted, err = o.lastResort(s)
@@ -127,6 +127,23 @@ func (o *operator) endSplit(s status) bool {
 				o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
 			}
 			return true
+		}
+	}
+	return false
+}
+
+// restartLeftBehind follows the fix for a broker that runs and does not rejoin, but only if its log blames the generation.
+// Any other broker that needs a restart is a finding.
+func (o *operator) restartLeftBehind(s status) bool {
+	for _, p := range s.Findings {
+		if p.Kind != "broker-down" {
+			continue
+		}
+		for _, n := range o.selected([]int32{*p.Broker}) {
+			if n.Running() && strings.Contains(n.lastWords(), "from another generation") && o.may(1, "restart node %d, which was left behind", n.ID) {
+				o.halt([]*node{n}, (*node).stop)
+				return true
+			}
 		}
 	}
 	return false

@@ -61,3 +61,17 @@ func TestRetiredDirectoryRejoins(t *testing.T) {
 		t.Error(report)
 	}
 }
+
+// The backup is older than the recovery. Node 2 runs on without a quorum, and its next startup names the remedy.
+func TestRunningNodeRejoinsAMajorityFromBeforeItsRecovery(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	all, majority := []int32{1, 2, 3}, []int32{1, 3}
+	findings, report := execute(t, Plan{Deployment: deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 3}},
+		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Snapshot, Nodes: majority, What: "old"},
+			{Action: Kill, Nodes: all}, {Action: Recover}, {Action: Start, Nodes: all}, {Action: Settle},
+			{Action: Stop, Nodes: majority}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}}})
+	if len(findings) > 0 || !strings.Contains(report, "make node 2 join") {
+		t.Error(report)
+	}
+}
