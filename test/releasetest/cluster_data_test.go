@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,8 +48,15 @@ type storedCluster struct {
 	source    installation
 }
 
-// reserve waits until concurrent runs of this test have left the port range.
+// portRanges has a *sync.Mutex for each base port.
+var portRanges sync.Map
+
+// reserve waits until other tests have left the port range. Only the wait for other processes has a timeout.
 func (f clusterFixture) reserve(t *testing.T) {
+	stored, _ := portRanges.LoadOrStore(f.basePort, new(sync.Mutex))
+	ports := stored.(*sync.Mutex)
+	ports.Lock()
+	t.Cleanup(ports.Unlock)
 	for deadline := time.Now().Add(5 * devcluster.Timeout); ; <-time.After(100 * time.Millisecond) {
 		listener, err := net.Listen("tcp", f.address(devcluster.Ports-1))
 		if err == nil {
