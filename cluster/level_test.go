@@ -81,6 +81,19 @@ func (r *levelRig) expect(t *testing.T, want string, try func(context.Context) e
 	t.Fatalf("got %v, want %q", err, want)
 }
 
+func TestPeerOfAnOlderReleaseIsRejected(t *testing.T) {
+	const rejection = "upgrade every node to 0.8.0 first"
+	r := newLevelRig(t)
+	old := *r.learner.Load()
+	old.Level = int16(meta.LevelPeerMin - 1) // it supports the cluster's level
+	r.learner.Store(&old)
+	r.expect(t, rejection, func(ctx context.Context) error { _, err := r.Dial(ctx, old.NodeID, channelCall); return err })
+	r.expect(t, rejection, func(ctx context.Context) error { _, err := r.join(ctx, old.Address, RejoinOptions{}); return err })
+	for _, channel := range []string{channelJoin, channelRaft, channelCall} {
+		r.expect(t, rejection, func(context.Context) error { _, err := r.route(old, channel); return err })
+	}
+}
+
 func TestOlderPeersBlockFinalizationAndAreRejectedAfterIt(t *testing.T) {
 	r := newLevelRig(t)
 	old := *r.learner.Load()
