@@ -9,8 +9,8 @@ import (
 
 const (
 	// releaseSource is where tools/install-chart-tools.sh unpacks that release.
-	releaseSource  = tools + "6683c24f/"
-	releaseVersion = "0.7.0"
+	releaseSource  = tools + "36ac7c71/"
+	releaseVersion = "0.8.0"
 
 	noHistory = "THE UPGRADE IS NOT TESTED: the release is not in the git history; use a full clone (git fetch --unshallow)"
 )
