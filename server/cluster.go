@@ -74,7 +74,7 @@ func (s *Server) findCluster(ctx context.Context) error {
 		return nil
 	}
 	s.identity.clusterID = id
-	return s.identity.write(dir)
+	return s.saveClusterID()
 }
 
 func (s *Server) verifyCluster(ctx context.Context) error {

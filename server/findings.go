@@ -49,8 +49,8 @@ type findings struct {
 	unverified bool
 	// uncompared says that this run has called markUncompared in a cluster. Registration may also set it.
 	uncompared bool
-	// drawnIDFile is the result of findDrawnID.
-	drawnIDFile string
+	// newIDMarker is the result of findNewIDMarker.
+	newIDMarker string
 
 	// Judge the logs.
 	retiredLogs map[meta.LogID]*meta.Tombstone // see findRetiredLogs

@@ -27,16 +27,6 @@ type IdentityOptions struct {
 	SkipVariables, ApplyVariables bool
 }
 
-// findDrawnID returns the path of that file for a cluster id, or "". The broker cannot find the former id itself: the other
-// directories in a tiered store may be those of other clusters.
-func findDrawnID(dir, clusterID string) string {
-	path := filepath.Join(absolute(dir), nodedir.DrawnIDPrefix+clusterID)
-	if _, err := os.Stat(path); err != nil {
-		return ""
-	}
-	return path
-}
-
 const variablesChoice = "pass --skip-variables if the broker used to warn at startup that its directory was created by a release that ignored a variable, and otherwise --apply-variables"
 
 // RebuildIdentity writes the missing or damaged ringlog.properties of a stopped node again, from its metadata. It keeps
@@ -82,7 +72,7 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	}
 	id.readsEnvironment, id.readsMountedFiles = options.ApplyVariables, options.ApplyVariables
 	if drawn {
-		if err := nodedir.ReplaceFile(dir, nodedir.DrawnIDPrefix+id.clusterID, ""); err != nil {
+		if err := markNewID(dir, id.clusterID); err != nil {
 			return Owner{}, err
 		}
 	}

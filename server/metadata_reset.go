@@ -227,7 +227,7 @@ func (s *Server) findClusterAfterReset(ctx context.Context) (err error) {
 		return err
 	}
 	id.level = max(level, id.resetFrom)
-	return id.write(dir)
+	return s.saveClusterID()
 }
 
 // clusterIDAfterReset keeps the former id, so that the remote store is found and a node that returns with the old metadata can

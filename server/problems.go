@@ -68,7 +68,7 @@ func (s *Server) healthFacts() *health.Broker {
 			MayBeComplete: errors.Is(reason, errMayBeOlder), Diverged: isDiverged(reason), OtherContents: errors.Is(reason, errOtherContents)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
-		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.found.drawnIDFile
+		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.found.newIDMarker
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
 		facts.TierDelayMillis, facts.TierKeptMillis = remote.Delays()

@@ -191,7 +191,7 @@ func (s *Server) raiseProcs() {
 func (s *Server) openController(ctx context.Context) error {
 	began := time.Now()
 	dir := s.config.DataDir
-	s.found.drawnIDFile = findDrawnID(dir, s.identity.clusterID)
+	s.found.newIDMarker = findNewIDMarker(dir, s.identity.clusterID)
 	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.found.joined, Replace: s.found.rejoining, Logger: s.config.Logger}
 	options.Observe = s.config.authority.ObserveMetadata
 	if s.cluster != nil {

@@ -70,7 +70,7 @@ type Broker struct {
 	TierUnreadable []adminwire.RemoteFault `json:"tier_unreadable,omitempty"`
 	// TierUnchecked says that the broker has not compared its store with the metadata since startup.
 	TierUnchecked bool `json:"tier_unchecked,omitempty"`
-	// TierNewIDFile is the file in the metadata directory that says that the former cluster id was lost, if there is a tiered store.
+	// TierNewIDFile is the file in the metadata directory that says that the cluster id has changed, if there is a tiered store.
 	TierNewIDFile string `json:"tier_new_id_file,omitempty"`
 
 	// Limits has the tables that are full or nearly so.

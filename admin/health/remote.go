@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"path/filepath"
 
 	"ringlog/internal/adminwire"
 )
@@ -25,20 +24,16 @@ var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealth
 	fixes:  always(lossless("", wait("the broker has compared them")), lossless("its log says that tiered storage is unavailable", manual("restore access to the store"))),
 	remedy: "Wait, and if this lasts check access to the store with `ringlog tier status`."}
 
-var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, doc: "troubleshooting.md#tiered-storage", findings: func(b *Broker) []finding {
+var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, Unhealthy: true, doc: "recovery.md#a-lost-cluster-id", findings: func(b *Broker) []finding {
 	if b.TierNewIDFile == "" {
 		return nil
 	}
-	dir := filepath.Dir(b.TierNewIDFile)
-	aside, dismiss := "move metadata.db out of "+dir, "delete "+b.TierNewIDFile
-	const setID = "set --cluster-id to the former id, which is the name of the broker's earlier directory in the store"
-	const loss = "the users, ACLs, settings and group offsets since the last reset, and access to what was uploaded under the new id"
-	reset := adminwire.ResetStep(dir, "")
-	remedy := fmt.Sprintf("If it had no tiered topic, %s and restart, and otherwise follow the steps in `ringlog cluster status --fixes`.", dismiss)
-	reset.Command = append(reset.Command, "--yes")
+	const export = "save the output of `ringlog tier export --cluster-id ID`, where ID is the former id and names a directory in the store"
+	dismiss, restart := manual("delete "+b.TierNewIDFile).On(b.ID), do(adminwire.ActionRestart, b.ID)
+	remedy := fmt.Sprintf("Save any tiered records with `ringlog tier export --cluster-id ID` and the former id, then delete %s and restart.", b.TierNewIDFile)
 	return []finding{{"lost its cluster id, and does not see what it uploaded to tiered storage before that", remedy, []fix{
-		lossless("it had no tiered topic", manual(dismiss).On(b.ID), do(adminwire.ActionRestart, b.ID)),
-		lossy("it had tiered topics", loss, do(adminwire.ActionStop, b.ID), manual(aside).On(b.ID), reset.On(b.ID), manual(setID).On(b.ID), do(adminwire.ActionStart, b.ID)),
+		lossless("it had tiered topics", manual(export), dismiss, restart),
+		lossless("it had no tiered topic", dismiss, restart),
 	}}}
 }}
 

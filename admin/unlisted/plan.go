@@ -99,7 +99,7 @@ func warnings(image *meta.Image, former string, authorizing bool, plan Response)
 	}
 	if slices.Sort(partial); len(partial) > 0 {
 		found = append(found, fmt.Sprintf("Partitions %v lack their first offsets. If %s was tiered, those records are not adopted, and stay in the remote store. "+
-			"To read them, run ringlog tier take, tier held and tier export before any tier release.", partial, former))
+			"To read them, follow ringlog cluster status, and run ringlog tier export before any tier release.", partial, former))
 	}
 	if authorizing && mayHaveLetters(image, former) {
 		found = append(found, fmt.Sprintf("Dead letters can have copies of other topics' records. Until the brokers have read %s and recorded those topics, only its own ACLs apply.", plan.Topic))

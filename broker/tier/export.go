@@ -5,10 +5,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"maps"
 	"slices"
 
 	"ringlog/broker/tier/objstore"
@@ -18,6 +20,25 @@ import (
 
 // objectBytesMax bounds the search for an object's size.
 const objectBytesMax = 1 << 36
+
+// SegmentsOf lists all segments that a store has under a cluster id, by topic id, partition and offset.
+func SegmentsOf(ctx context.Context, store objstore.Store, clusterID string) ([]HeldSegment, error) {
+	objects, err := store.List(ctx, clusterID+"/")
+	if err != nil {
+		return nil, err
+	}
+	keys := map[objectID]string{}
+	for _, object := range objects {
+		if id, ok := parseObject(object); ok && id.Base >= 0 {
+			keys[id] = object.Key
+		}
+	}
+	var segments []HeldSegment
+	for _, id := range slices.SortedFunc(maps.Keys(keys), compareObjectIDs) {
+		segments = append(segments, HeldSegment{Topic: hex.EncodeToString(id.Topic[:]), Partition: id.Partition, FirstOffset: id.Base, Key: keys[id]})
+	}
+	return segments, nil
+}
 
 // ExportSegment visits the batches of a segment object that a read-committed consumer would get. They are valid until
 // visit returns. It needs no catalogue, and reads the object twice, because the aborted transactions come last.

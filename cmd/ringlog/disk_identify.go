@@ -18,7 +18,7 @@ func newDiskIdentify(app *application) *cobra.Command {
 		Short: "Write a missing or damaged ringlog.properties again",
 		Long: `Run this on the host of a stopped node that has one data directory. It takes the cluster id, node id and directory id from metadata.db, and keeps a damaged file.
 
-If a standalone broker has lost metadata.db too, pass --node-id and then run 'ringlog cluster metadata reset'. The broker keeps its logs and gets a new cluster id. With tiered storage, start it with the former --cluster-id, which is the name of its directory in the store; under a new id it does not find its objects.
+If a standalone broker has lost metadata.db too, pass --node-id and then run 'ringlog cluster metadata reset'. The broker keeps its logs and gets a new cluster id. With tiered storage, start it with the former --cluster-id, which is the name of its directory in the store.
 
 If a member of a cluster has, pass --node-id and, with --peer-metadata, a copy of another node's metadata.db. Then run 'ringlog cluster recover --join'. The broker keeps its replicas.
 

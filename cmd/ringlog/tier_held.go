@@ -76,6 +76,7 @@ directory. It goes on after a corrupt segment, and then fails.`,
 	flags := command.Flags()
 	url := flags.String("remote-url", "", "`location` of the store, if it differs from the broker's ringlog.remote.url")
 	credentials := flags.String("remote-credentials", "env", "`source` of the S3 credentials: env, file or iam")
+	clusterID := flags.String("cluster-id", "", "print all segments of this former cluster `id` instead")
 	partition := flags.Int32("partition", -1, "export only this `partition`")
 	from := flags.Int64("from", 0, "skip records below this `offset`")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
@@ -83,15 +84,22 @@ directory. It goes on after a corrupt segment, and then fails.`,
 		if err != nil {
 			return err
 		}
-		held.Segments = slices.DeleteFunc(held.Segments, func(s tier.HeldSegment) bool { return *partition >= 0 && *partition != s.Partition })
-		for _, topic := range topics {
-			if !slices.ContainsFunc(held.Segments, func(s tier.HeldSegment) bool { return s.Topic == topic }) {
-				return fmt.Errorf("no segment of the selected partitions of topic %q is set aside; see ringlog tier held", topic)
-			}
-		}
 		store, err := objstore.Open(objstore.Config{URL: cmp.Or(*url, held.URL), Endpoint: held.Endpoint, Region: held.Region, Credentials: *credentials})
 		if err != nil {
 			return err
+		}
+		hint := "is set aside; see ringlog tier held"
+		if *clusterID != "" {
+			if held, err = segmentsOfCluster(ctx, store, *clusterID); err != nil {
+				return err
+			}
+			hint = "is stored under that cluster id; name a topic by its id, or name none"
+		}
+		held.Segments = slices.DeleteFunc(held.Segments, func(s tier.HeldSegment) bool { return *partition >= 0 && *partition != s.Partition })
+		for _, topic := range topics {
+			if !slices.ContainsFunc(held.Segments, func(s tier.HeldSegment) bool { return s.Topic == topic }) {
+				return fmt.Errorf("no segment of the selected partitions of topic %q %s", topic, hint)
+			}
 		}
 		var failures []error
 		if held.Error != "" {
@@ -109,6 +117,14 @@ directory. It goes on after a corrupt segment, and then fails.`,
 		return errors.Join(failures...)
 	})
 	return command
+}
+
+// segmentsOfCluster stands in for the holds of a cluster that no longer exists.
+func segmentsOfCluster(ctx context.Context, store objstore.Store, id string) (held tier.Held, err error) {
+	if held.Segments, err = tier.SegmentsOf(ctx, store, id); err == nil && len(held.Segments) == 0 {
+		err = fmt.Errorf("the store has no segments under cluster id %q; its top-level directories are the ids", id)
+	}
+	return held, err
 }
 
 func exportBatch(output *bufio.Writer, s tier.HeldSegment, batch record.Batch, from int64) error {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ringlog/admin/health"
+	"ringlog/test/kit/testenv"
 )
 
 func tieredSettings(store string) []string {
@@ -117,20 +118,70 @@ func (in *incident) deletionDelayedByAReboot() {
 	in.awaitSegments(1)
 }
 
+func (in *incident) clusterID() string { return filepath.Base(filepath.Dir(in.objects("/*/owner")[0])) }
+
 func (in *incident) lostClusterID() {
-	dir, former := in.victim.DataDir, filepath.Base(filepath.Dir(in.objects("/*/owner")[0]))
-	removeMetadata := func() { must(in.t, os.Remove(dir+"/metadata.db")) }
+	dir, former := in.victim.DataDir, in.clusterID()
 	in.whileStopped(func() {
-		removeMetadata()
-		must(in.t, os.Remove(dir+"/ringlog.properties"))
+		must(in.t, errors.Join(os.Remove(dir+"/metadata.db"), os.Remove(dir+"/ringlog.properties")))
 		in.onHost(strings.Fields(fmt.Sprintf("disk identify %s --apply-variables --node-id %d", dir, in.victim.ID))...)
 		in.onHost("cluster", "metadata", "reset", "--yes", "--data-dir", dir)
 	})
-	in.resolve("tier-cluster-id-changed", "it had tiered topics", chores{"move metadata.db": removeMetadata,
-		"set --cluster-id": func() { in.victim.Argv = append(in.victim.Argv, "--cluster-id="+former) }})
+	in.exportFormerCluster(former)
 	in.resolve("logs-unlisted", "no longer exist", nil)
-	in.resolve("tier-store-superseded", "no other copy", nil)
-	in.awaitProblem("tier-records-set-aside", "")
-	in.exported += in.onHost("tier", "export", "--admin", in.victim.Admin)
-	in.resolve("tier-records-set-aside", "you have exported", nil)
+}
+
+func (in *incident) exportFormerCluster(id string) {
+	in.resolve("tier-cluster-id-changed", "it had tiered topics", chores{
+		"tier export --cluster-id": func() { in.exported += in.onHost("tier", "export", "--admin", in.victim.Admin, "--cluster-id", id) },
+		"metadata.new-id-": func() {
+			markers, err := filepath.Glob(in.victim.DataDir + "/metadata.new-id-*")
+			must(in.t, errors.Join(err, os.Remove(markers[0])))
+		},
+	})
+}
+
+func TestTieredRecordsOutliveTheMetadataDisk(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ cluster, keepID bool }{"standalone": {}, "cluster": {cluster: true}, "with the former id": {cluster: true, keepID: true}} {
+		t.Run(name, func(t *testing.T) {
+			if name != "cluster" {
+				testenv.SoakOnly(t)
+			}
+			t.Parallel()
+			s, n, dirs := layOutBroker(t, 2, c.cluster)
+			in := &incident{site: s, victim: n, healthy: s, asked: s, store: t.TempDir() + "/store"}
+			n.Argv = argvWith(n, tieredSettings(in.store)...)
+			t.Cleanup(s.Kill)
+			must(t, n.Start(t.Context()))
+			s.createOn("orders", n.ID)
+			s.run("disk move orders --to "+dirs[1], "")
+			in.produce(s.client(), "orders", "record-orders")
+			s.run("config set topic orders remote.storage.enable=true segment.ms=100 local.retention.ms=1", "")
+			in.awaitOnlyRemote(1)
+			former := in.clusterID()
+
+			if s.replaceMetadataDisk(n); c.cluster {
+				s.giveUpCluster(n)
+			}
+			if c.keepID {
+				n.Argv = argvWith(n, "cluster-id="+former)
+			}
+			must(t, n.Start(t.Context()))
+			s.run("cluster logs adopt orders", "lack their first offsets")
+			if c.keepID {
+				in.resolve("tier-store-superseded", "no other copy", nil)
+				in.awaitProblem("tier-records-set-aside", "")
+				in.exported = s.onHost("tier", "export", "--admin", n.Admin)
+				in.resolve("tier-records-set-aside", "you have exported", nil)
+			} else {
+				s.awaitRemedy("tier-cluster-id-changed", "tier export --cluster-id")
+				s.fails([]string{n.Argv[0], "tier", "export", "--admin", n.Admin, "--cluster-id", "mistyped"}, "no segments under cluster id")
+				in.exportFormerCluster(former)
+			}
+			if s.eventually("cluster status", "is healthy"); !strings.Contains(in.exported, "record-orders") {
+				t.Errorf("the export is %q", in.exported)
+			}
+		})
+	}
 }

@@ -52,7 +52,7 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	if acted, err := o.undoFounding(s); acted {
 		return true, errors.Join(err, o.start(o.members()))
 	}
-	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.followFix(s, false)
+	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.exportFormerClusters(s) || o.removeDuplicate(s) || o.followFix(s, false)
 	if !acted && unchanged >= remedyRounds {
 		acted = o.endWait(s) || o.restartLeftBehind(s) || o.removeAbsent(s) || o.followFix(s, true) || o.electUnlisted(s) || o.finishMirror(s)
 	}

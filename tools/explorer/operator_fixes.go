@@ -2,6 +2,8 @@ package main
 
 import (
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -131,6 +133,32 @@ func (o *operator) exportHeld() {
 			o.ledger.entries[m].unlisted = true
 		}
 	}
+}
+
+// exportFormerClusters saves what the store has under other cluster ids than the present one, and dismisses the problem.
+func (o *operator) exportFormerClusters(s status) bool {
+	const markerPrefix = "metadata.new-id-"
+	brokers := o.serving()
+	if !s.reports("tier-cluster-id-changed") || len(brokers) == 0 || !o.may(3, "export the tiered records of former clusters") {
+		return false
+	}
+	for _, dir := range glob(o.dir, remoteDir+"/*") {
+		if id := filepath.Base(dir); id != s.ClusterID {
+			for m := range exportedMarks(o.command(remedyTimeout, "tier", "export", "--admin", brokers[0].Admin, "--cluster-id="+id).output) {
+				e := &o.ledger.entries[m]
+				e.salvaged, e.unlisted, e.failedStatus, o.ledger.reported[e.partition] = true, true, true, true
+			}
+		}
+	}
+	for _, n := range o.members() {
+		for _, marker := range glob(n.dir, "*/"+markerPrefix+s.ClusterID) {
+			o.halt([]*node{n}, (*node).stop)
+			if err := os.Remove(marker); err != nil {
+				o.logf("  %v", err)
+			}
+		}
+	}
+	return true
 }
 
 // topicIn returns the operand of a topic command, which precedes or follows its flags.

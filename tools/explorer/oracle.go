@@ -9,7 +9,7 @@ package main
 //
 //   - adopted offset commits, and logs without a name;
 //   - single replicas on a disk whose log ends the operator accepted;
-//   - what tier export prints after a reset of the metadata;
+//   - what tier export prints after a reset of the metadata, or of a former cluster id;
 //   - what a single broker uploaded after the snapshot that its metadata was restored to.
 //
 // A retired directory takes part in no comparison. Once all brokers have had storage faults, ringlog dump of that

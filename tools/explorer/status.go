@@ -12,9 +12,10 @@ import (
 
 // status is the output of `ringlog cluster status --json`.
 type status struct {
-	Healthy  bool
-	Problems []string
-	Brokers  []struct {
+	ClusterID string `json:"cluster_id"`
+	Healthy   bool
+	Problems  []string
+	Brokers   []struct {
 		ID    int32
 		State string
 		Disks []struct{ Path, State string }

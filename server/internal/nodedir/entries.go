@@ -51,7 +51,7 @@ const (
 	Reports          = "metadata.reports"  // the conflicts that other nodes have reported
 	Lost             = "metadata.lost"     // the metadata was lost, and the new one does not protect the logs yet
 	Restored         = "metadata.restored" // the metadata is a copy, whose delegation tokens are not verified yet
-	DrawnIDPrefix    = "metadata.new-id-"  // with a cluster id that has replaced a lost one
+	NewIDPrefix      = "metadata.new-id-"  // with a cluster id that has replaced a lost one
 	History          = "ringlog.history"   // the metadata history in which the disk's logs were written
 	DoubtedLogs      = "doubted-logs"      // logs that may be from another history, until they match a leader's
 	LeftOverLogs     = "left-over-logs"    // logs that the metadata no longer lists, for a known reason
@@ -156,7 +156,7 @@ var entries = []entry{
 	{Reports, inMetadata, byNode, moves, isData},
 	{Lost, inMetadata, byNode, moves, isData},
 	{Restored, inMetadata, byNode, moves, isData},
-	{DrawnIDPrefix + "*", inMetadata, byCommand, moves, isData},
+	{NewIDPrefix + "*", inMetadata, byNode, moves, isData},
 	{"metadata.*", inMetadata, byNode, moves, isData}, // unfinished writes of the above
 	{History, everywhere, byNode, staysOnDisk, isData},
 	{DoubtedLogs, inMetadata, byNode, moves, isData},
