@@ -17,8 +17,8 @@ import (
 func TestOvertakenJobs(t *testing.T) {
 	stored := newOvertakeStart(t)
 	for _, job := range overtakenJobs {
-		for _, change := range overtakingChanges {
-			t.Run(job.name+"/"+change.name, func(t *testing.T) { stored.hangEach(t, job, change.run) })
+		for i, change := range overtakingChanges {
+			t.Run(job.name+"/"+change.name, func(t *testing.T) { stored.hangEach(t, job, sampleFor(i), change.run) })
 		}
 	}
 }
@@ -37,7 +37,7 @@ func TestTruncationKeepsRecordsAfterCorruptionDespiteARepair(t *testing.T) {
 		run:          func(r *overtakeRig) { r.truncate(overtakeSecond + 4) },
 		holdsAppends: true,
 	}
-	newOvertakeStart(t).hangEach(t, truncation, func(r *overtakeRig) {
+	newOvertakeStart(t).hangEach(t, truncation, func(int) bool { return true }, func(r *overtakeRig) {
 		_, err := r.step.Patch(r.Context(), r.id, copyOf(r.original, 0))
 		r.expectAnswerable(err)
 	})
@@ -63,11 +63,22 @@ func TestSnapshotReplacedByARepairHasANewVersion(t *testing.T) {
 	}
 }
 
-// hangEach runs a job once for each of its operations, which hangs during change. The quick tier samples those of a long job.
-func (stored *overtakeRig) hangEach(t *testing.T, job overtakenJob, change func(*overtakeRig)) {
-	const alwaysHung = 16
+// sampleFor selects the operations that hang during a change. In the quick tier the changes take turns, so that each
+// of a job's first operations meets a third of them, and each later one a ninth.
+func sampleFor(change int) func(nth int) bool {
+	return func(nth int) bool {
+		turns := 3
+		if nth > 16 {
+			turns = 9
+		}
+		return (nth+change)%testenv.Volume(turns, 1) == 0
+	}
+}
+
+// hangEach runs a job once for each of its selected operations, which hangs during change.
+func (stored *overtakeRig) hangEach(t *testing.T, job overtakenJob, selected func(nth int) bool, change func(*overtakeRig)) {
 	for nth, more := 1, true; more; nth++ {
-		if nth > alwaysHung && nth%testenv.Volume(6, 1) != 0 {
+		if !selected(nth) {
 			continue
 		}
 		more = false

@@ -495,8 +495,8 @@ func TestOvertakenJobsWithSpareRAM(t *testing.T) {
 		if !slices.Contains([]string{"cold read", "read-ahead", "compaction"}, job.name) {
 			continue
 		}
-		for _, change := range overtakingChanges {
-			t.Run(job.name+"/"+change.name, func(t *testing.T) { stored.hangEach(t, job, change.run) })
+		for i, change := range overtakingChanges {
+			t.Run(job.name+"/"+change.name, func(t *testing.T) { stored.hangEach(t, job, sampleFor(i), change.run) })
 		}
 	}
 	r := stored.reopen(t)
