@@ -19,6 +19,7 @@ import (
 	"ringlog/admin/clusterstatus"
 	"ringlog/admin/drill/devcluster"
 	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
 // clusterFixture is the data of three brokers and their remote store. From firstWithQueues on each has two disks, and
@@ -263,6 +264,9 @@ func TestReleasedClusterOpensAndFinalizes(t *testing.T) {
 			f.reserve(t) // the releases share the ports
 			for _, release := range slices.DeleteFunc(slices.Clone(guarded()), func(release string) bool { return !since(firstClustered, release) }) {
 				t.Run(release, func(t *testing.T) {
+					if release != previous && !exercised(release, f.name == "cluster-killed") {
+						testenv.SoakOnly(t) // the release's other cluster has the same contents
+					}
 					if *record != "" {
 						f.record(t)
 					}

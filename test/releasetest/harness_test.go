@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/clusterstatus"
@@ -47,9 +48,17 @@ func attempt(t *testing.T, input string, argv ...string) (string, error) {
 	return string(text), err
 }
 
+// extract decompresses for tar, because the fixtures have gigabytes of zeros, on which gzip is slow.
 func extract(t *testing.T, archive, dir string) {
 	must(t, os.MkdirAll(dir, 0o700))
-	output(t, "", "tar", "-xzof", archive, "-C", dir)
+	compressed, err := os.ReadFile(archive)
+	must(t, err)
+	tar := exec.CommandContext(t.Context(), "tar", "-xof", "-", "-C", dir)
+	tar.Stdin, err = gzip.NewReader(bytes.NewReader(compressed))
+	must(t, err)
+	if text, err := tar.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", archive, err, text)
+	}
 }
 
 func pack(t *testing.T, archive, dir string, names ...string) {

@@ -56,6 +56,7 @@ const (
 func TestMain(m *testing.M) {
 	// The tests mostly wait, and several wait for the previous release to be built. The command line can override this.
 	_ = flag.Set("test.parallel", "10")
+	testenv.AvoidHugePages()
 	ringlogtest.Main(m)
 }
 
@@ -121,8 +122,8 @@ func releasedBinary(t *testing.T, commit string) string {
 	must(t, err)
 	defer os.RemoveAll(stage)
 	// The tags in GOFLAGS are this tree's, not the release's. The dependencies come from the build cache, and the
-	// release's own packages compile in half the time without inlining and debug information.
-	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-tags=", "-gcflags=./...=-l -dwarf=false", "-ldflags=-s -w",
+	// release's own packages compile in half the time without optimization and debug information.
+	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-tags=", "-gcflags=./...=-N -l -dwarf=false", "-ldflags=-s -w",
 		"-o", stage, "./cmd/ringlog")
 	must(t, os.Rename(filepath.Join(stage, "ringlog"), binary))
 	return binary
