@@ -12,7 +12,7 @@ override GOFLAGS := $(or $(GOFLAGS),$(shell $(GO) env GOFLAGS)) -tags=$(GO_TAGS)
 export GOFLAGS
 
 # `make check`, its steps and the other everyday targets share one set of compiled packages. They have no debug
-# information, and the compiler, linker and vet collect garbage only near the limit.
+# information. The compiler, linker and vet collect garbage only near the limit, and have one thread each, since many run at once.
 NO_DEBUG = -gcflags=all=-dwarf=false '-ldflags=$(GO_LDFLAGS) -w'
 # Packages that are off the data path, or are only clients of it, compile much faster without inlining.
 NO_INLINING = -l -dwarf=false
@@ -21,11 +21,11 @@ COLD_PACKAGES = $(addprefix $(shell $(GO) list -m)/,cmd server tools admin $(COL
   $(addprefix github.com/,antlr4-go bufbuild cockroachdb fxamacker go-jose hanwen johannesboyne minio nats-io oiweiwei pelletier prometheus spf13 tinylib twmb) \
   $(addprefix golang.org/x/,arch net text) cel.dev go.uber.org go.yaml.in google.golang.org
 COLD_FLAGS = $(patsubst %,'-gcflags=%/...=$(NO_INLINING)',$(COLD_PACKAGES))
-LESS_GC = '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+LESS_GC = '-toolexec=env GOGC=off GOMEMLIMIT=1GiB GOMAXPROCS=1'
 CHECK_STEPS = test race-quick planted-engine plain-quick examples-quick vet
 check $(CHECK_STEPS) programs quick lint docs: override GOFLAGS += $(NO_DEBUG) $(COLD_FLAGS) $(LESS_GC)
-# Tests have small heaps, which Go's default would collect all the time. The race detector would sleep at each exit.
-test planted-engine examples-quick: export GOGC ?= 400
+# Tests and the go command have small heaps, which Go's default would collect all the time. The race detector would sleep at each exit.
+programs test planted-engine plain-quick examples-quick vet: export GOGC ?= 400
 race race-quick: export GORACE = atexit_sleep_ms=0
 PROGRAMS = $(CURDIR)/bin/test/programs
 

@@ -25,6 +25,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testenv.OverlapWaits()
+	testenv.AvoidHugePages()
 	goleak.VerifyTestMain(m)
 }
 

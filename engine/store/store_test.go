@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 	}
 	loopfs.Isolate()
 	_ = flag.Set("rapid.checks", testenv.Volume("12", "300")) // the flag exists, and the command line can still change it
+	testenv.AvoidHugePages()
 	os.Exit(m.Run())
 }
 

@@ -15,9 +15,13 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/testenv"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) {
+	testenv.AvoidHugePages()
+	ringlogtest.Main(m)
+}
 
 func must(t testing.TB, err error) {
 	t.Helper()

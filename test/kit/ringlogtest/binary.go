@@ -39,6 +39,7 @@ func Main(m *testing.M) {
 // QuickMain is Main for tests that launch many processes and mostly wait for them.
 func QuickMain(m *testing.M) {
 	testenv.OverlapWaits()
+	testenv.AvoidHugePages()
 	Main(m)
 }
 

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package testenv
+
+// AvoidHugePages does nothing, because only Linux has transparent huge pages.
+func AvoidHugePages() {}
