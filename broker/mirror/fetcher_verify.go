@@ -3,9 +3,13 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+var errUncommitted = errors.New("its last records wait for the local disk, or for min.insync.replicas replicas in sync")
 
 // verify finds where partitions resume, and makes those ready whose source still has the history that was mirrored.
 // It precedes the first fetch from each leader of the source and follows every failure.
@@ -48,7 +52,13 @@ func (f *fetcher) askHistories(ctx context.Context, src *source, claims []*claim
 			f.drop(ctx, cmp.Or(err, errHalted), c)
 			continue
 		}
-		next := log.Frontiers().Next
+		local := log.Frontiers()
+		if local.HighWatermark < local.Next {
+			f.awaitCommit(ctx, c)
+			continue
+		}
+		next := local.Next
+		c.waitingSince = time.Time{}
 		if overtaken := c.rejected == c.position && c.rejectedEpoch == c.leaderEpoch && c.next == next; !overtaken {
 			c.verdict = verdict{} // otherwise retention could overtake the copy again during each audit
 		}
@@ -85,6 +95,22 @@ func (f *fetcher) askHistories(ctx context.Context, src *source, claims []*claim
 		histories[c.name] = history{leaderEpoch: c.leaderEpoch, start: start.offset, epoch: end.epoch, end: end.offset, rejected: c.rejected}
 	}
 	return responded, histories
+}
+
+// awaitCommit postpones the verification of a log that has uncommitted records. A new leader's high watermark can lie far
+// below its predecessor's, and the positions of groups would be lowered to it. Only a long wait counts as a failure.
+func (f *fetcher) awaitCommit(ctx context.Context, c *claim) {
+	now := time.Now()
+	if c.waitingSince.IsZero() {
+		c.waitingSince = now
+	}
+	if now.Sub(c.waitingSince) > contactAgeMax {
+		f.drop(ctx, errUncommitted, c)
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c.retryAt = now.Add(fetchWaitShort)
 }
 
 func (f *fetcher) judge(ctx context.Context, c *claim, h history) error {

@@ -76,6 +76,7 @@ type partition struct {
 	rejectedEpoch  int32
 	interrupted    []txn.Producer // the transactions that are open at next, if position lies above it
 	verdict        verdict        // of the last audit since the partition was verified
+	waitingSince   time.Time      // when verification began to wait for the log to be committed, or zero
 }
 
 func (s *Service) startLink(ctx context.Context, m *meta.Mirror) *link {
