@@ -21,11 +21,14 @@ var logPrefix = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
 // failedPrefix marks a failure in the list of skipped tests.
 const failedPrefix = "\t\t"
 
+// messagesKept is how many messages the summary has of a failed test. The cause often precedes those of its cleanup.
+const messagesKept = 4
+
 // packageRun holds a package's output until its result is known.
 type packageRun struct {
-	lines   []event
-	settled map[string]bool   // tests that passed or were skipped
-	message map[string]string // the last one that each test logged
+	lines    []event
+	settled  map[string]bool     // tests that passed or were skipped
+	messages map[string][]string // the last ones that each test logged
 }
 
 // report prints one line for each package that passes and, for one that fails, the output of all but its passed tests.
@@ -47,7 +50,7 @@ func report(events io.Reader, out, skips io.Writer) (failures error) {
 			write(out, e.Output)
 		} else {
 			if runs[e.Package] == nil {
-				runs[e.Package] = &packageRun{settled: map[string]bool{}, message: map[string]string{}}
+				runs[e.Package] = &packageRun{settled: map[string]bool{}, messages: map[string][]string{}}
 			}
 			text, skip := runs[e.Package].take(e)
 			write(out, text)
@@ -65,18 +68,19 @@ func (r *packageRun) take(e event) (text, skip string) {
 	switch {
 	case e.Action == "output":
 		if prefix := logPrefix.FindString(e.Output); prefix != "" {
-			r.message[e.Test] = strings.Join(strings.Fields(e.Output[len(prefix):]), " ")
+			message := strings.Join(strings.Fields(e.Output[len(prefix):]), " ")
+			r.messages[e.Test] = append(r.lastMessages(e.Test, messagesKept-1), fmt.Sprintf("%.300s", message))
 		}
 		if !strings.HasPrefix(e.Output, "=== ") {
 			r.lines = append(r.lines, e)
 		}
 	case e.Test != "" && e.Action == "skip":
-		skip = fmt.Sprintf("%s\t%s %s\n", r.message[e.Test], e.Package, e.Test)
+		skip = fmt.Sprintf("%s\t%s %s\n", strings.Join(r.lastMessages(e.Test, 1), ""), e.Package, e.Test)
 		fallthrough
 	case e.Test != "" && e.Action == "pass":
 		r.settled[e.Test] = true
 	case e.Test != "" && e.Action == "fail":
-		skip = fmt.Sprintf("%s%s %s: %.200s\n", failedPrefix, e.Package, e.Test, r.message[e.Test])
+		skip = fmt.Sprintf("%s%s %s: %s\n", failedPrefix, e.Package, e.Test, strings.Join(r.messages[e.Test], " | "))
 	case e.Test == "" && e.Action == "fail":
 		skip = failedPrefix + e.Package + "\n"
 		var all strings.Builder
@@ -90,6 +94,11 @@ func (r *packageRun) take(e event) (text, skip string) {
 		text, r.lines = r.lines[len(r.lines)-1].Output, nil
 	}
 	return text, skip
+}
+
+func (r *packageRun) lastMessages(test string, count int) []string {
+	all := r.messages[test]
+	return all[max(0, len(all)-count):]
 }
 
 // commandFailure returns the line that lists a failed command with the start of its output.

@@ -22,6 +22,7 @@ const events = `{"Action":"build-output","ImportPath":"d","Output":"d.go:1:1: sy
 {"Action":"pass","Package":"a"}
 {"Action":"output","Package":"b","Test":"TestBad","Output":"=== RUN   TestBad\n"}
 {"Action":"output","Package":"b","Test":"TestBad","Output":"    b_test.go:9: got 1\n"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"    b_test.go:4: logs are kept\n"}
 {"Action":"output","Package":"b","Test":"TestBad","Output":"--- FAIL: TestBad (0.00s)\n"}
 {"Action":"fail","Package":"b","Test":"TestBad"}
 {"Action":"output","Package":"b","Test":"TestHangs","Output":"panic: test timed out\n"}
@@ -34,10 +35,10 @@ func TestReportKeepsResultsAndCollectsSkips(t *testing.T) {
 	if err := report(strings.NewReader(events), &out, &skips); err != nil {
 		t.Fatal(err)
 	}
-	if want := "d.go:1:1: syntax error\nok  \ta\t0.1s\n    b_test.go:9: got 1\n--- FAIL: TestBad (0.00s)\npanic: test timed out\nFAIL\tb\t0.2s\nnot JSON"; out.String() != want {
+	if want := "d.go:1:1: syntax error\nok  \ta\t0.1s\n    b_test.go:9: got 1\n    b_test.go:4: logs are kept\n--- FAIL: TestBad (0.00s)\npanic: test timed out\nFAIL\tb\t0.2s\nnot JSON"; out.String() != want {
 		t.Errorf("printed:\n%s", &out)
 	}
-	if got := summarize(skips.String() + skips.String()); got != "\nSkipped tests: 1\n  needs root (1)\n      a TestMount\n\nFailed:\n  b\n  b TestBad: got 1\n" {
+	if got := summarize(skips.String() + skips.String()); got != "\nSkipped tests: 1\n  needs root (1)\n      a TestMount\n\nFailed:\n  b\n  b TestBad: got 1 | logs are kept\n" {
 		t.Errorf("summary:%s", got)
 	}
 }
