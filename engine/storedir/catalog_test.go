@@ -37,11 +37,12 @@ func check(t *testing.T, err error) {
 	}
 }
 
+// content returns a catalog without its padding.
 func content(t *testing.T, dir string) []byte {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(dir, CatalogName))
 	check(t, err)
-	return content
+	return bytes.TrimRight(content, " ")
 }
 
 func setContent(t *testing.T, dir string, content []byte) {
@@ -155,7 +156,7 @@ func TestCostOfACommitDoesNotGrow(t *testing.T) {
 		changed += int64(len(changes.lines()))
 		after, live := stat(CatalogName), int64(len(want.lines()))
 		if !os.SameFile(before, after) {
-			rewritten += after.Size()
+			rewritten += int64(len(content(t, dir)))
 		}
 		if spare := stat(spareName).Size(); after.Size() > 2*live+headerBytes || spare < live+spareMargin {
 			t.Fatalf("entries of %d bytes take %d, with a spare of %d", live, after.Size(), spare)

@@ -4,8 +4,8 @@ package storedir
 // new length and checksum. The header lies in one sector, so a crash keeps the old or the new one. Whatever follows the
 // length was never acknowledged, and any fault below it is corruption.
 //
-// The whole catalog is written to the spare and renamed instead if it is mostly outdated lines, or if the append fails,
-// as on a full disk or with a file of version 1.
+// The whole catalog is written to the spare instead if it is mostly outdated lines, or if the append fails, as on a full
+// disk or with a file of version 1. See spare.go.
 
 import (
 	"bytes"
@@ -18,12 +18,11 @@ import (
 	"sync"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 )
 
 const (
 	fileMode fs.FileMode = 0o600
-	// spareMargin is by how much the catalog may grow on a full disk.
-	spareMargin = 4096
 	// outdatedBytesMin keeps a small catalog from being rewritten at every other change.
 	outdatedBytesMin = 64 << 10
 )
@@ -38,6 +37,7 @@ type Writer struct {
 	catalog     fs.FileInfo // of the file as the Writer has left it, or nil
 	header      header
 	mustRewrite bool // the file takes no appends, because one has failed
+	faulty      bool // that append failed for another reason than a full disk
 
 	mutex     sync.Mutex
 	entries   Catalog
@@ -55,8 +55,8 @@ func OpenWriter(dir string) (*Writer, error) {
 	if err := w.load(filepath.Join(dir, CatalogName)); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
+	w.reserve()
 	w.noteFile()
-	w.growSpare()
 	return w, nil
 }
 
@@ -120,7 +120,7 @@ func (w *Writer) Commit(changes Catalog) error {
 		w.entries[name] = entry
 	}
 	w.mutex.Unlock()
-	w.growSpare()
+	w.reserve()
 	return nil
 }
 
@@ -142,8 +142,8 @@ func (w *Writer) Restore() (restored bool, err error) {
 	if err := w.rewrite(nil); err != nil {
 		return false, err
 	}
+	w.reserve()
 	w.noteFile()
-	w.growSpare()
 	return true, nil
 }
 
@@ -171,7 +171,7 @@ func (w *Writer) store(changes Catalog, lines []byte) error {
 	if err == nil || errors.Is(err, ErrUnsynced) {
 		return err
 	}
-	w.mustRewrite = true
+	w.mustRewrite, w.faulty = true, !datadir.IsFull(err)
 	return w.rewrite(changes)
 }
 
@@ -187,17 +187,14 @@ func (w *Writer) mostlyOutdated(changes Catalog) bool {
 }
 
 func (w *Writer) append(lines []byte) error {
-	file, err := w.root.OpenFile(CatalogName, os.O_RDWR, 0)
+	file, err := w.openUnchanged()
 	if err != nil {
 		return err
 	}
 	defer file.Close() // the fsyncs report the errors
 	end := headerBytes + w.header.length
-	if err := w.checkUnchanged(file, end); err != nil {
-		return err
-	}
 	if err := writeDurably(file, lines, end); err != nil {
-		_ = file.Truncate(end) // the part that was written may have filled the disk
+		_ = shrink(file, max(end, w.reserveBytes())) // the part that was written may have filled the disk
 		return err
 	}
 	next := w.header.with(lines)
@@ -208,8 +205,20 @@ func (w *Writer) append(lines []byte) error {
 	return nil
 }
 
-// checkUnchanged fails for a file of version 1, and for one that was shortened or replaced while the store is open.
-func (w *Writer) checkUnchanged(file *os.File, end int64) error {
+// openUnchanged opens the catalog for writing. It fails for a file of version 1, and for one that was shortened or replaced
+// while the store is open.
+func (w *Writer) openUnchanged() (*os.File, error) {
+	file, err := w.root.OpenFile(CatalogName, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.checkUnchanged(file); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
+func (w *Writer) checkUnchanged(file *os.File) error {
 	found := make([]byte, headerBytes)
 	if _, err := file.ReadAt(found, 0); err != nil {
 		return err
@@ -217,7 +226,7 @@ func (w *Writer) checkUnchanged(file *os.File, end int64) error {
 	if !bytes.Equal(found, w.header.encode()) {
 		return errors.New("unexpected header")
 	}
-	_, err := file.ReadAt(found[:1], end-1)
+	_, err := file.ReadAt(found[:1], headerBytes+w.header.length-1)
 	return err
 }
 
@@ -245,46 +254,14 @@ func (w *Writer) rewrite(changes Catalog) error {
 	if err := w.overwriteSpare(append(h.encode(), lines...)); err != nil {
 		return err
 	}
-	if err := w.root.Rename(spareName, CatalogName); err != nil {
+	if err := w.installSpare(dir); err != nil {
 		return err
 	}
 	if err := dir.Sync(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnsynced, err)
 	}
-	w.header, w.mustRewrite = h, false
+	w.header, w.mustRewrite, w.faulty = h, false, false
 	return nil
-}
-
-// overwriteSpare stores content in the blocks that the spare has. If it does not fit, the spare keeps its size.
-func (w *Writer) overwriteSpare(content []byte) error {
-	file, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode)
-	if err != nil {
-		return err
-	}
-	info, err := file.Stat()
-	if err != nil {
-		return errors.Join(err, file.Close())
-	}
-	if _, err := file.Write(content); err != nil {
-		return errors.Join(err, file.Truncate(info.Size()), file.Close())
-	}
-	return errors.Join(file.Truncate(int64(len(content))), file.Sync(), file.Close())
-}
-
-// growSpare makes the spare large enough for a rewrite. If it fails, the next rewrite needs free space.
-func (w *Writer) growSpare() {
-	w.mutex.Lock()
-	want := headerBytes + w.liveBytes + spareMargin
-	w.mutex.Unlock()
-	file, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode)
-	if err != nil {
-		return
-	}
-	defer file.Close()
-	if info, err := file.Stat(); err == nil && info.Size() < want {
-		want += spareMargin - 1 - (want-1)%spareMargin // whole blocks, so that few commits write here
-		_, _ = file.WriteAt(make([]byte, want-info.Size()), info.Size())
-	}
 }
 
 // Write replaces the catalog of dir atomically and durably. After any error but ErrUnsynced, the old one stays.
