@@ -21,6 +21,8 @@ const (
 	lengthLine = "length %016d\n"
 	// headerBytes is the size of both lines.
 	headerBytes = 56
+	// readAttempts allows for a running store, which blanks the file that it has just replaced.
+	readAttempts = 3
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -56,12 +58,16 @@ func (c Catalog) lines() (lines []byte) {
 // Read returns the catalog of dir. The error matches fs.ErrNotExist, segment.ErrCorrupt or segment.ErrNewerFormat.
 func Read(dir string) (Catalog, error) {
 	path := filepath.Join(dir, CatalogName)
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
+	for attempt := 1; ; attempt++ {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		catalog, _, err := decode(path, content)
+		if err == nil || attempt == readAttempts {
+			return catalog, err
+		}
 	}
-	catalog, _, err := decode(path, content)
-	return catalog, err
 }
 
 // decode reads a catalog of any version.

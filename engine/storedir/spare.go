@@ -20,16 +20,20 @@ const (
 )
 
 // reserveBytes returns the space that each of the two files keeps. It is whole blocks, so that few commits change it.
-func (w *Writer) reserveBytes() int64 {
+func reserveBytes(lineBytes int64, entries int) int64 {
+	needed := headerBytes + lineBytes + int64(entries)*entryGrowthMax + spareMargin
+	return (needed + blockBytes - 1) / blockBytes * blockBytes
+}
+
+func (w *Writer) currentReserve() int64 {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
-	needed := headerBytes + w.liveBytes + int64(len(w.entries))*entryGrowthMax + spareMargin
-	return (needed + blockBytes - 1) / blockBytes * blockBytes
+	return reserveBytes(w.liveBytes, len(w.entries))
 }
 
 // reserve makes both files large enough for a rewrite. If it fails, they keep the space that they have.
 func (w *Writer) reserve() {
-	size := w.reserveBytes()
+	size := w.currentReserve()
 	if spare, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode); err == nil {
 		defer spare.Close()
 		_ = pad(spare, size)
@@ -40,8 +44,9 @@ func (w *Writer) reserve() {
 	}
 }
 
-// overwriteSpare stores content in the blocks that the spare has. If it does not fit, the spare keeps its size.
-func (w *Writer) overwriteSpare(content []byte) error {
+// overwriteSpare stores content in the blocks that the spare has, and frees those past the reserve. If content does not
+// fit, the spare keeps its size.
+func (w *Writer) overwriteSpare(content []byte, reserve int64) error {
 	file, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode)
 	if err != nil {
 		return err
@@ -50,7 +55,7 @@ func (w *Writer) overwriteSpare(content []byte) error {
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
-	padded := padding(max(int64(len(content)), min(info.Size(), w.reserveBytes())))
+	padded := padding(max(int64(len(content)), min(info.Size(), reserve)))
 	copy(padded, content)
 	if _, err := file.Write(padded); err != nil {
 		return errors.Join(err, shrink(file, info.Size()), file.Close())
@@ -69,7 +74,7 @@ func (w *Writer) installSpare(dir *os.File) error {
 }
 
 func (w *Writer) catalogIsReusable() bool {
-	if w.faulty {
+	if w.mustRewrite {
 		return false
 	}
 	file, err := w.openUnchanged()

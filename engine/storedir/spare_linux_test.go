@@ -1,6 +1,7 @@
 package storedir
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -76,6 +77,54 @@ func TestEveryLogTakesRetentionAndDeletionOnAFullDisk(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeletionNeedsNoSpareWhileTheCatalogHasRoom(t *testing.T) {
+	dir := loopfs.New(t, loopfs.Ext4, 16<<20).Path
+	check(t, Catalog{"events": {}}.Write(dir))
+	w, err := OpenWriter(dir)
+	check(t, err)
+	defer w.Close()
+	check(t, w.Commit(Catalog{"events": {Rewrite: &Rewrite{Batch: make([]byte, outdatedBytesMin)}}})) // the next change is a rewrite
+	check(t, os.Truncate(filepath.Join(dir, spareName), 0))
+	fill := filler(t, dir)
+	fill()
+	if err := w.Commit(Catalog{"events": {Rewrite: &Rewrite{Batch: make([]byte, 1<<20)}}}); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("a change that is too large: %v", err)
+	}
+	fill()
+	deleted := Catalog{"events": {Deleted: true}}
+	check(t, w.Commit(deleted))
+	expectCatalog(t, dir, deleted)
+}
+
+func TestRewriteLeavesABlankSpareAndReturnsSpace(t *testing.T) {
+	w, dir := openCopy(t, "testdata/version2")
+	check(t, w.Commit(Catalog{"events": {Rewrite: &Rewrite{Batch: make([]byte, 1<<20)}}}))
+	check(t, w.Commit(Catalog{"events": {}}))
+	for _, name := range []string{CatalogName, spareName} {
+		found, err := os.ReadFile(filepath.Join(dir, name))
+		check(t, err)
+		if blank := len(bytes.TrimSpace(found)) == 0; len(found) != 2*blockBytes || blank != (name == spareName) {
+			t.Errorf("%s has %d bytes: %.60q", name, len(found), found)
+		}
+	}
+}
+
+func TestReadOutlastsARewrite(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, CatalogName)
+	check(t, syscall.Mkfifo(path, uint32(fileMode))) // the read waits while the test replaces and blanks the file
+	done := make(chan error)
+	go func() {
+		old, err := os.OpenFile(path, os.O_WRONLY, 0)
+		if err == nil {
+			err = errors.Join(version2.Write(dir), old.Close())
+		}
+		done <- err
+	}()
+	expectCatalog(t, dir, version2)
+	check(t, <-done)
 }
 
 func TestEntryGrowthIsBounded(t *testing.T) {

@@ -28,6 +28,7 @@ const (
 )
 
 // ErrUnsynced is wrapped by an error of Commit or Write that leaves open which catalog a crash would keep.
+// The Writer may then only be closed, since its spare may be that catalog.
 var ErrUnsynced = errors.New("the catalog was changed, but not synced")
 
 // A Writer changes the catalog of a directory. Calls of Commit must not overlap.
@@ -36,8 +37,7 @@ type Writer struct {
 	logs        fs.FileInfo // of LogsName when the Writer was opened, or nil
 	catalog     fs.FileInfo // of the file as the Writer has left it, or nil
 	header      header
-	mustRewrite bool // the file takes no appends, because one has failed
-	faulty      bool // that append failed for another reason than a full disk
+	mustRewrite bool // the file must be replaced, because an append has failed for another reason than a full disk
 
 	mutex     sync.Mutex
 	entries   Catalog
@@ -164,14 +164,19 @@ func (w *Writer) checkOwned() error {
 }
 
 func (w *Writer) store(changes Catalog, lines []byte) error {
-	if w.mostlyOutdated(changes) || w.mustRewrite {
+	if w.mustRewrite {
 		return w.rewrite(changes)
+	}
+	if w.mostlyOutdated(changes) {
+		if err := w.rewrite(changes); !datadir.IsFull(err) || errors.Is(err, ErrUnsynced) {
+			return err
+		}
 	}
 	err := w.append(lines)
 	if err == nil || errors.Is(err, ErrUnsynced) {
 		return err
 	}
-	w.mustRewrite, w.faulty = true, !datadir.IsFull(err)
+	w.mustRewrite = !datadir.IsFull(err)
 	return w.rewrite(changes)
 }
 
@@ -194,7 +199,7 @@ func (w *Writer) append(lines []byte) error {
 	defer file.Close() // the fsyncs report the errors
 	end := headerBytes + w.header.length
 	if err := writeDurably(file, lines, end); err != nil {
-		_ = shrink(file, max(end, w.reserveBytes())) // the part that was written may have filled the disk
+		_ = shrink(file, max(end, w.currentReserve())) // the part that was written may have filled the disk
 		return err
 	}
 	next := w.header.with(lines)
@@ -245,13 +250,14 @@ func (w *Writer) rewrite(changes Catalog) error {
 	maps.Copy(next, changes)
 	lines := next.lines()
 	h := header{}.with(lines)
+	reserve := reserveBytes(h.length, len(next))
 
 	dir, err := w.root.Open(".") // before the rename, after which a lack of descriptors could not be undone
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	if err := w.overwriteSpare(append(h.encode(), lines...)); err != nil {
+	if err := w.overwriteSpare(append(h.encode(), lines...), reserve); err != nil {
 		return err
 	}
 	if err := w.installSpare(dir); err != nil {
@@ -260,7 +266,8 @@ func (w *Writer) rewrite(changes Catalog) error {
 	if err := dir.Sync(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnsynced, err)
 	}
-	w.header, w.mustRewrite, w.faulty = h, false, false
+	w.header, w.mustRewrite = h, false
+	_ = w.overwriteSpare(nil, reserve) // an outdated catalog must not pass for a backup, as it could repeat a truncation
 	return nil
 }
 
