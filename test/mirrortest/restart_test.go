@@ -19,23 +19,32 @@ func TestPositionsStayWhileANewLeaderAwaitsItsFollowers(t *testing.T) {
 		east.CreateTopic(topic, 1)
 	}
 	east.StartQueue()
-	write(east, east.Client(), "orders", "a", "b", "c")
 	write(east, east.Client(), "other", "a")
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", offsetOf("orders", 2)))
 	cluster := ringlogtest.StartCluster(t, 3, quickSettings...)
 	west := NewSite(t, ringlogtest.Binary(t), cluster.Brokers()[:2]...)
 	west.Copy(east)
-	awaitOffset(west, "billing", "orders", 2)
 	awaitQueue(west)
 	for _, topic := range []string{"orders", jobs} {
 		west.Command("config set topic " + topic + " min.insync.replicas=3")
 	}
 
-	cluster.Kill()
-	west.Check(cluster.Nodes[0].Launch())
-	west.Check(cluster.Nodes[1].Start(west.Ctx))
-	for _, topic := range []string{"orders", jobs} {
-		west.Await(topic, func(s mirror.TopicStatus) bool { return s.Partitions[0].End >= 0 })
+	startLast := func() { west.Check(errors.Join(cluster.Nodes[2].Start(west.Ctx), cluster.AwaitInSync(west.Ctx))) }
+	awaitEnd := func(topic string) int64 {
+		return west.Await(topic, func(s mirror.TopicStatus) bool { return s.Partitions[0].End >= 0 }).Partitions[0].End
+	}
+	var position int64
+	for {
+		position++
+		write(east, east.Client(), "orders", "a")
+		east.Check(east.Admin.CommitAllOffsets(east.Ctx, "billing", offsetOf("orders", position)))
+		awaitOffset(west, "billing", "orders", position)
+		cluster.Kill()
+		west.Check(cluster.Nodes[0].Launch())
+		west.Check(cluster.Nodes[1].Start(west.Ctx))
+		if awaitEnd(jobs); awaitEnd("orders") < position {
+			break
+		}
+		startLast() // a checkpoint came before the kill
 	}
 	if testenv.Soak() { // a long wait is a failure
 		west.Await("orders", func(s mirror.TopicStatus) bool {
@@ -48,12 +57,12 @@ func TestPositionsStayWhileANewLeaderAwaitsItsFollowers(t *testing.T) {
 	}
 	offsets, err := west.Admin.FetchOffsets(west.Ctx, "billing")
 	west.Check(err)
-	if got, _ := offsets.Lookup("orders", 0); got.At != 2 {
-		t.Errorf("the group is at offset %d, want 2", got.At)
+	if got, _ := offsets.Lookup("orders", 0); got.At != position {
+		t.Errorf("the group is at offset %d, want %d", got.At, position)
 	}
 
 	source.Kill()
-	west.Check(errors.Join(cluster.Nodes[2].Start(west.Ctx), cluster.AwaitInSync(west.Ctx)))
+	startLast()
 	west.Mirror("failover")
 	west.FinishQueue()
 }
