@@ -129,6 +129,18 @@ func TestOldestOverdueGroupsGiveWayAtTheMemoryLimit(t *testing.T) {
 	})
 }
 
+func TestLogRangeIncludesRecordsAboveTheHighWatermark(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.acknowledgeWithout(2, 3)
+		orders := group.TopicPartition{Topic: c.nodes[1].topic("orders").ID}
+		for _, n := range c.nodes[1:] {
+			if got, known := n.LogRange(orders); !known || got.End != 1 {
+				t.Errorf("broker %d: %+v, known: %v", n.NodeID(), got, known)
+			}
+		}
+	})
+}
+
 func TestLogRangeIncludesTieredStorage(t *testing.T) {
 	withTieredCluster(t, meta.LevelFloor, func(c tieredRig) {
 		orders := group.TopicPartition{Topic: c.nodes[1].topic("orders").ID}

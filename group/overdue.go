@@ -93,7 +93,7 @@ type TopicPartition struct {
 	Partition int32
 }
 
-// LogRange is the log start offset, including tiered storage, and the high watermark.
+// LogRange is the log start offset, including tiered storage, and the log end offset.
 type LogRange struct{ Start, End int64 }
 
 // LogRanges is the notice that replaces what a machine knows about logs. The map must not change afterwards.

@@ -147,6 +147,8 @@ func (r *round) epochsFit(ctx context.Context, source Log, s segment) (bool, err
 	local, localErr := last, error(nil)
 	if at := r.status.Frontiers; at.Start < at.HighWatermark {
 		local, localErr = epochAt(ctx, r.Log, at.Start)
+	} else if at.Start < at.Next { // a new leader does not know yet which of its records are committed
+		return false, ErrWaiting
 	}
 	return (r.remote.Empty() || r.remote.EndEpoch <= first) && last <= local, cmp.Or(firstErr, lastErr, localErr)
 }

@@ -137,6 +137,25 @@ func TestSegmentsOfAnotherCopyDoNotFillTheGap(t *testing.T) {
 	}
 }
 
+// unconfirmedLog has the high watermark of a leader whose followers have not reported.
+type unconfirmedLog struct{ *rig }
+
+func (l unconfirmedLog) Status(ctx context.Context) (engine.LogStatus, error) {
+	s, err := l.rig.Status(ctx)
+	s.Frontiers = engine.Frontiers{Start: l.start, Stable: l.start, HighWatermark: l.start, Next: int64(len(l.local))}
+	return s, err
+}
+
+func TestReclaimWaitsForANewLeadersHighWatermark(t *testing.T) {
+	r := newRig(t).withRemoteSegment().restoreMetadata(func() {})
+	round := r.round()
+	round.Log = unconfirmedLog{r}
+	if err := round.run(t.Context()); !errors.Is(err, ErrWaiting) || r.remote().End != 4 {
+		t.Errorf("%+v: %v", r.remote(), err)
+	}
+	r.expect(0, 16)
+}
+
 func TestLeaderWithAnOutdatedListingFillsTheGap(t *testing.T) {
 	r := newRig(t).withRemoteSegment().restoreMetadata(func() {})
 	r.holds.Store(new(holds))

@@ -51,6 +51,8 @@ type PartitionLook struct {
 	LossToldUntil int64
 	// OutOfRangeFetches are those of consumers in the partition, of whatever group.
 	OutOfRangeFetches []OutOfRangeFetch `json:"Falls"`
+	// LogEnd includes uncommitted records. It is 0 from a leader of release 0.8.0.
+	LogEnd int64
 }
 
 // EventKind says what operators should know.

@@ -57,7 +57,7 @@ func (l *lagLook) ledPartitions(ctx context.Context, topic *node.Topic, position
 			observation.CommittedAt = time.UnixMilli(at.CommitMillis)
 			seen = append(seen, lag.PartitionLook{
 				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: observation,
-				OutOfRangeFetches: l.watch.OutOfRangeFetches.of(log.ID()),
+				OutOfRangeFetches: l.watch.OutOfRangeFetches.of(log.ID()), LogEnd: log.Frontiers().Next,
 			})
 		}
 	}

@@ -35,7 +35,8 @@ func (w *Watch) LogRanges(ctx context.Context, partitions iter.Seq[group.TopicPa
 			}
 			for i, look := range seen {
 				if look != nil {
-					ranges[group.TopicPartition{Topic: batch[i].Topic, Partition: batch[i].Partition}] = group.LogRange{Start: look.Start, End: look.End}
+					end := max(look.End, look.LogEnd) // a new leader's high watermark can lie far below its predecessor's
+					ranges[group.TopicPartition{Topic: batch[i].Topic, Partition: batch[i].Partition}] = group.LogRange{Start: look.Start, End: end}
 				}
 			}
 		}
