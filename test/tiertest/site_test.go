@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
@@ -136,10 +137,17 @@ func (s *site) expectAll(offset int64, options ...kgo.Opt) {
 	}
 }
 
+// offset retries the error that a leader returns until it has checked the store.
 func (s *site) offset(timestamp int64) int64 {
 	s.Helper()
-	listed, err := s.admin.ListOffsetsAfterMilli(s.ctx, timestamp, topic)
-	check(s, errors.Join(err, listed.Error()))
+	var listed kadm.ListedOffsets
+	var err error
+	s.await("a listed offset", func() (bool, any) {
+		listed, err = s.admin.ListOffsetsAfterMilli(s.ctx, timestamp, topic)
+		err = errors.Join(err, listed.Error())
+		return !errors.Is(err, kerr.KafkaStorageError), err
+	})
+	check(s, err)
 	return listed[topic][0].Offset
 }
 
