@@ -17,10 +17,14 @@ NO_DEBUG = -gcflags=all=-dwarf=false '-ldflags=$(GO_LDFLAGS) -w'
 # Packages that are off the data path, or are only clients of it, compile much faster without inlining.
 NO_INLINING = -l -dwarf=false
 COLD_PERF = perf/calibrate perf/lab perf/niclab perf/scale
-COLD_PACKAGES = $(addprefix $(shell $(GO) list -m)/,cmd server tools admin $(COLD_PERF) broker/mirror test) \
-  $(addprefix github.com/,antlr4-go bufbuild cockroachdb fxamacker go-jose hanwen johannesboyne minio nats-io oiweiwei pelletier prometheus spf13 tinylib twmb) \
-  $(addprefix golang.org/x/,arch net text) cel.dev go.uber.org go.yaml.in google.golang.org
-COLD_FLAGS = $(patsubst %,'-gcflags=%/...=$(NO_INLINING)',$(COLD_PACKAGES))
+COLD_OWN = cmd server tools admin $(COLD_PERF) broker/mirror test
+COLD_MODULES = $(addprefix golang.org/x/,arch net text) cel.dev go.uber.org go.yaml.in google.golang.org \
+  $(addprefix github.com/,antlr4-go bufbuild cockroachdb fxamacker go-jose hanwen johannesboyne minio nats-io oiweiwei pelletier prometheus spf13 tinylib twmb)
+# The patterns name directories, because the go command compiles a pattern of import paths again for each package, which
+# takes longer than many steps. They must be relative, so they climb to the root from wherever a test runs the command.
+TO_ROOT = ../../../../../../../../../../../../../../../..
+cold_flags = $(foreach name,$(2),"-gcflags=$(TO_ROOT)$(1)/$(name)...=$(NO_INLINING)")
+COLD_FLAGS = $(call cold_flags,$(shell $(GO) list -m -f '{{.Dir}}'),$(COLD_OWN)) $(call cold_flags,$(shell $(GO) env GOMODCACHE),$(COLD_MODULES))
 LESS_GC = '-toolexec=env GOGC=off GOMEMLIMIT=1GiB GOMAXPROCS=1'
 CHECK_STEPS = test race-quick planted-engine plain-quick examples-quick vet
 check $(CHECK_STEPS) programs quick lint docs: override GOFLAGS += $(NO_DEBUG) $(COLD_FLAGS) $(LESS_GC)
@@ -70,8 +74,8 @@ AGING_DURATION ?= 2h
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_QUICK = -race '-gcflags=all=$(NO_INLINING)'
 RACE_WHOLE = ./group/coord ./engine/store ./cluster/peer ./internal/auth/tlsconn
-# These tests of the store move much data, and would take most of the step's time.
-RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNotFail
+# These tests of the store move much data or reopen it often, and would take most of the step's time.
+RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNotFail|RepairAcceptsAShortenedLog|DamagedLogIsAnError|SpareRAMOption
 RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/out_of_range handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
