@@ -2,11 +2,8 @@ package security
 
 import (
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/hex"
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -27,9 +24,6 @@ type subject struct {
 	// ambiguous says that a value looks like an attribute in the legacy spelling, which does not escape "=".
 	ambiguous bool
 }
-
-// attributeStart ignores case, as mapping rules often do.
-var attributeStart = regexp.MustCompile(`(?i)(CN|C|L|ST|STREET|O|OU|DC|UID|SERIALNUMBER|POSTALCODE|EMAILADDRESS|\d\.\d+)=`)
 
 func subjectOf(certificate *x509.Certificate) subject {
 	var name []attributeSET
@@ -105,25 +99,4 @@ func escapeValue(value string) string {
 		}
 	}
 	return text.String()
-}
-
-// legacyName is Go's spelling, with the certificate's attribute order and with names for a lone DC or UID.
-func legacyName(raw []byte) (text string, ambiguous bool) {
-	var name pkix.RDNSequence
-	if _, err := asn1.Unmarshal(raw, &name); err != nil {
-		return "", false
-	}
-	var parts []string
-	for _, set := range slices.Backward(name) {
-		for _, attribute := range set {
-			ambiguous = ambiguous || attributeStart.MatchString(fmt.Sprint(attribute.Value))
-		}
-		part := pkix.RDNSequence{set}.String()
-		if len(set) == 1 && (set[0].Type.String() == domainComponent || set[0].Type.String() == userID) {
-			escapedValue := strings.TrimPrefix(pkix.Name{CommonName: fmt.Sprint(set[0].Value)}.String(), "CN=")
-			part = keywords[set[0].Type.String()] + "=" + escapedValue
-		}
-		parts = append(parts, part)
-	}
-	return strings.Join(parts, ","), ambiguous
 }

@@ -84,6 +84,7 @@ func TestNamesOfACertificate(t *testing.T) {
 		full, deniedOnly []string
 	}{
 		{device, "DEFAULT", []string{deviceJava, deviceLegacy}, nil},
+		{withSubject(t, "300c310a30080603550403020105"), "DEFAULT", []string{"CN=#020105", "2.5.4.3=#020105"}, nil}, // an integer, not "CN=5"
 		{certificateOf("CN=a=b"), "DEFAULT", []string{`CN=a\=b`, "CN=a=b"}, nil},
 		{certificateOf("CN=a=b"), anyCN, []string{`a\=b`, "a=b"}, nil},
 		{certificateOf("CN=a=b"), "RULE:CN=(.*)=(.*)/$1-$2/", []string{`a\-b`, "a-b"}, nil},
