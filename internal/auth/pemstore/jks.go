@@ -1,6 +1,7 @@
 package pemstore
 
 import (
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -10,7 +11,11 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-const jksMagic = "\xfe\xed\xfe\xed"
+const (
+	jksMagic = "\xfe\xed\xfe\xed"
+	// jksDigestSalt is between the password and the content in the digest that ends a store.
+	jksDigestSalt = "Mighty Aphrodite"
+)
 
 // jksPassword has one byte for each character, as the library expects.
 func jksPassword(password, setting string) ([]byte, error) {
@@ -28,14 +33,24 @@ func (s source) openJKS(setting string) (keystore.KeyStore, error) {
 	if err != nil {
 		return store, err
 	}
-	switch err := store.Load(strings.NewReader(s.store), password); {
+	reader := strings.NewReader(s.store)
+	switch err := store.Load(reader, password); {
 	case err == nil:
 	case !strings.Contains(err.Error(), "invalid digest"): // the last check, after all entries are read
 		return store, fmt.Errorf("invalid JKS store: %w", err)
 	case s.password != "":
 		return store, passwordError(setting)
+	default:
+		content := s.store[:len(s.store)-reader.Len()-sha1.Size]
+		return store, store.Load(strings.NewReader(withEmptyPassword(content)), nil)
 	}
 	return store, nil
+}
+
+// withEmptyPassword appends the digest of an empty password, because the library loads no entry without a valid digest.
+func withEmptyPassword(content string) string {
+	digest := sha1.Sum([]byte(jksDigestSalt + content))
+	return content + string(digest[:])
 }
 
 func (s source) jksKeyPairs() (pairs []tls.Certificate, err error) {

@@ -145,3 +145,16 @@ func TestLoaderDecodesOnlyChangedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestJKSWithoutItsPassword(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "store")
+	for _, trailer := range []string{"", "\n"} {
+		if err := os.WriteFile(path, append(fixture(t, "keytool.jks"), trailer...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		config, err := Load(settings{Keystore: path, KeyPassword: "key-secret"}.get)
+		if err != nil || len(config.Certificates) != 1 {
+			t.Errorf("followed by %q: %v", trailer, err)
+		}
+	}
+}
