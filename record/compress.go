@@ -81,8 +81,9 @@ func lz4LevelOf(level int) int {
 	return min(max(level+1, 0)/2, len(lz4Levels)-1)
 }
 
+// zstdLevelOf returns an index of zstdEncoders. The library has a higher level, for which no memory is budgeted.
 func zstdLevelOf(level int) zstd.EncoderLevel {
-	return zstd.EncoderLevelFromZstd(cmp.Or(level, zstdLevelDefault))
+	return min(zstd.EncoderLevelFromZstd(cmp.Or(level, zstdLevelDefault)), zstd.SpeedBestCompression)
 }
 
 func newGzipWriter(level int) (*streamWriter, error) {
