@@ -128,7 +128,7 @@ func (c *call) run() {
 		returned = true
 		return
 	}
-	out.buf = response.AppendTo(out.buf)
+	out.buf = appendResponse(out.buf, response)
 	returned = true
 	if out.bytes() <= smallRequestBytes {
 		memory.Give(&c.holding)

@@ -31,6 +31,7 @@ type client struct {
 	closed   chan error  // the reason given to Conn.Close; capacity 1
 	correlID int32
 	written  func(parts [][]byte) // sees each reply before it is joined; may be nil
+	long     []string             // see anyLength
 
 	mu    sync.Mutex
 	turns []*testTurn // not yet written
@@ -120,7 +121,11 @@ func (c *client) Close(reason error) {
 func (c *client) frame(request kmsg.Request) []byte {
 	c.correlID++
 	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID("tester"))
-	return formatter.AppendRequest(nil, request, c.correlID)
+	frame := formatter.AppendRequest(nil, request, c.correlID)
+	if frame == nil {
+		c.t.Fatalf("%T has a string that needs anyLength", request)
+	}
+	return c.expandLongStrings(frame)
 }
 
 // receive hands a frame to the session in pool memory.

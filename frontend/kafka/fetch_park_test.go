@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -165,7 +166,7 @@ func TestParkedFetchGetsTheFirstRecord(t *testing.T) {
 func TestParkedFetchEndsEarly(t *testing.T) {
 	const partitions = 200
 	large := at(5, kmsg.NewPtrDescribeGroupsRequest())
-	large.Groups = []string{strings.Repeat("g", 2*copiedBytesMax)}
+	large.Groups = slices.Repeat([]string{strings.Repeat("g", copiedBytesMax/2)}, 4)
 	for name, end := range map[string]func(*scene){
 		"a request waits in its frame": func(s *scene) { s.send(large) },
 		"the connection closes": func(s *scene) {

@@ -263,7 +263,7 @@ func TestAConsumerWithSessionsGetsEverything(t *testing.T) {
 func TestASessionKeepsNoNameThatNoTopicCanHave(t *testing.T) {
 	s := newScene(t, Options{})
 	brokertest.CreateTopic(t, s.broker, "orders", 1, nil)
-	long := strings.Repeat("n", 1<<20)
+	long := s.anyLength(strings.Repeat("n", 1<<20))
 	begun := ask[*kmsg.FetchResponse](s.client, sessionRequest(12, 0, 0, long, [16]byte{}, map[int32]int64{0: 0}))
 	if got := begun.Topics[0].Partitions[0].ErrorCode; begun.SessionID != 0 || got != kerr.UnknownTopicOrPartition.Code {
 		t.Errorf("session %d, code %d", begun.SessionID, got)

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -117,7 +118,7 @@ func TestAFetchDoesNotWaitBeforeOthersInTheirFrames(t *testing.T) {
 	fetch := fetchRequest(12, "orders", [16]byte{}, 0)
 	fetch.MaxWaitMillis, fetch.MinBytes = math.MaxInt32, 1
 	large := at(5, kmsg.NewPtrDescribeGroupsRequest())
-	large.Groups = []string{strings.Repeat("g", 2*copiedBytesMax)}
+	large.Groups = slices.Repeat([]string{strings.Repeat("g", copiedBytesMax/2)}, 4)
 	for range 3 {
 		s.send(fetch)
 		s.send(large)
@@ -140,7 +141,7 @@ func TestAMemberDoesNotWaitBeforeOthersInTheirFrames(t *testing.T) {
 	join := second.joinRequest(2, "metadata")
 	join.RebalanceTimeoutMillis = math.MaxInt32
 	large := at(5, kmsg.NewPtrDescribeGroupsRequest())
-	large.Groups = []string{strings.Repeat("g", 2*copiedBytesMax)}
+	large.Groups = slices.Repeat([]string{strings.Repeat("g", copiedBytesMax/2)}, 4)
 	for range 3 {
 		second.send(join)
 		second.send(large)

@@ -25,7 +25,7 @@ func TestNamesOfTopicsAreBounded(t *testing.T) {
 		{"or.ders", 17}, // the name of a metric would be the same
 		{"or_ders", 36},
 	} {
-		got := ask[*kmsg.CreateTopicsResponse](s.client, createRequest(5, c.name)).Topics[0]
+		got := ask[*kmsg.CreateTopicsResponse](s.client, createRequest(5, s.anyLength(c.name))).Topics[0]
 		if got.ErrorCode != c.want || c.want != 0 && (got.ErrorMessage == nil || len(*got.ErrorMessage) > messageBytesMax) {
 			t.Errorf("create %.40q: code %d, %.80v", c.name, got.ErrorCode, got.ErrorMessage)
 		}
@@ -35,7 +35,7 @@ func TestNamesOfTopicsAreBounded(t *testing.T) {
 		request := at(12, kmsg.NewPtrMetadataRequest())
 		request.AllowAutoTopicCreation = true
 		asked := kmsg.NewMetadataRequestTopic()
-		asked.Topic = &c.name
+		asked.Topic = new(s.anyLength(c.name))
 		request.Topics = append(request.Topics, asked)
 		if got := ask[*kmsg.MetadataResponse](s.client, request).Topics[0]; got.ErrorCode != 17 {
 			t.Errorf("metadata of %.40q: code %d", c.name, got.ErrorCode)
@@ -60,7 +60,7 @@ func TestConfigurationsOfTopicsAreBounded(t *testing.T) {
 		{"an empty name", "", "1"},
 	} {
 		create := createRequest(7, "orders")
-		create.Topics[0].Configs = append(create.Topics[0].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.name, Value: &c.value})
+		create.Topics[0].Configs = append(create.Topics[0].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: s.anyLength(c.name), Value: new(s.anyLength(c.value))})
 		got := ask[*kmsg.CreateTopicsResponse](s.client, create).Topics[0]
 		if got.ErrorCode != 40 || got.ErrorMessage == nil || len(*got.ErrorMessage) > messageBytesMax {
 			t.Errorf("%s: code %d, %.80v", c.what, got.ErrorCode, got.ErrorMessage)

@@ -119,6 +119,7 @@ func appendArrayLen(dst []byte, count int, flexible bool) []byte {
 }
 
 func appendString(dst []byte, text string, flexible bool) []byte {
+	text = shortenString(text)
 	if flexible {
 		return kbin.AppendCompactString(dst, text)
 	}
