@@ -14,8 +14,8 @@ func TestKafkaValuesAreTranslated(t *testing.T) {
 		"log.cleaner.backoff.ms=-1": "error: ",
 		"group.consumer.assignors=" + classes + "RangeAssignor," + classes + "UniformAssignor": "assignors:range,uniform]",
 		"group.consumer.assignors=com.example.RangeAssignor":                                   "error: ",
-		"process.roles=controller": "must list the controllers",
-		"process.roles=":           "is not broker, controller or",
+		"process.roles=controller":                                                             "must list the controllers",
+		"process.roles=":                                                                       "is not broker, controller or",
 	} {
 		requireParts(t, loadSources(t, "a.properties", text, ""), want)
 	}

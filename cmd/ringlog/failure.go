@@ -113,11 +113,8 @@ func meantFlag(command *cobra.Command, name string) string {
 // wantedNumber says what is wrong with the value of a flag in place of strconv,
 // whose own words name one of its functions.
 func wantedNumber(err *strconv.NumError) string {
-	switch {
-	case errors.Is(err, strconv.ErrRange):
+	if errors.Is(err, strconv.ErrRange) {
 		return "out of range"
-	case err.Func == "ParseBool":
-		return "neither true nor false"
 	}
 	return "not an integer"
 }

@@ -39,7 +39,7 @@ func groupedFlagUsages(command *cobra.Command, columns int) string {
 		var group pflag.FlagSet
 		flags.VisitAll(func(flag *pflag.Flag) {
 			if headingOf(flag) == heading {
-				group.AddFlag(flag)
+				group.AddFlag(printedFlag(flag))
 			}
 		})
 		if heading != "" {
@@ -48,4 +48,13 @@ func groupedFlagUsages(command *cobra.Command, columns int) string {
 		text.WriteString(group.FlagUsagesWrapped(columns))
 	}
 	return text.String()
+}
+
+// printedFlag returns a copy of a flag for help, in which pflag does not append "[=true|false]" to the name of a switch.
+func printedFlag(flag *pflag.Flag) *pflag.Flag {
+	printed := *flag
+	if flag.Value.Type() == "bool" {
+		printed.Value = struct{ pflag.Value }{flag.Value} // hides IsBoolFlag
+	}
+	return &printed
 }

@@ -59,7 +59,10 @@ type quantityFlag[T time.Duration | int64 | float64] struct {
 func (f quantityFlag[T]) Set(text string) error {
 	value, err := f.parse(text)
 	if err == nil {
-		return f.Value.Set(fmt.Sprint(value))
+		if f.Value.Set(fmt.Sprint(value)) != nil {
+			return errors.New("out of range") // pflag would say that it is no integer
+		}
+		return nil
 	}
 	if strings.HasPrefix(text, "-") && f.Value.Set(text) == nil {
 		return nil // the command decides what a negative size or duration means

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const helpColumns = 80
@@ -29,6 +30,9 @@ func fitHelp(root *cobra.Command) {
 			description = softBreak.ReplaceAllString(strings.TrimSpace(command.Long), "$1 $2")
 		}
 		usage := strings.Replace(command.UsageString(), command.LocalFlags().FlagUsages(), groupedFlagUsages(command, 0), 1)
+		var inherited pflag.FlagSet
+		command.InheritedFlags().VisitAll(func(flag *pflag.Flag) { inherited.AddFlag(printedFlag(flag)) })
+		usage = strings.Replace(usage, command.InheritedFlags().FlagUsages(), inherited.FlagUsages(), 1)
 		for line := range strings.Lines(description + "\n\n" + usage) {
 			line = strings.TrimRight(line, " \n")
 			if strings.Contains(command.Example, line) {

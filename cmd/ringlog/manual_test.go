@@ -211,9 +211,9 @@ func (s sharedFlags) usages() string {
 	}
 	var flags pflag.FlagSet
 	for _, f := range s.flags {
-		printed := *f
+		printed := printedFlag(f)
 		printed.Usage = cmp.Or(settings[flagUsage(f)], f.Usage)
-		flags.AddFlag(&printed)
+		flags.AddFlag(printed)
 	}
 	return flags.FlagUsagesWrapped(100)
 }

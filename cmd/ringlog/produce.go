@@ -232,8 +232,7 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 		kgo.BrokerMaxWriteBytes(max(100<<20, 2*f.batchBytes)),
 		kgo.ProducerLinger(f.linger),
 		// A command must end, and what it gave up it never sends again, so giving up
-		// what is in flight cannot store anything twice. (The client's own delivery
-		// timeout counts from a record's timestamp, which may be years ago.)
+		// what is in flight cannot store anything twice.
 		kgo.AllowIdempotentProduceCancellation(),
 	}
 	if f.partition >= 0 || f.keepPartitions {

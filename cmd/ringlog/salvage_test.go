@@ -492,7 +492,7 @@ func testSalvageExport(s *salvageSite, _ map[string]string) {
 	s.expect("salvage export evicted", exitNotFound, `"gone"`, "were evicted")
 
 	exported := s.expect("salvage export binary", exitOK,
-		`"key_base64":"/wA=","headers":[{"name":"\ufffd","name_base64":"ww==","value":null,"value_base64":"gA=="},{"name":"null","value":null},{"name":"null","value":""}],"value":null,"value_base64":"/g=="}`,
+		`"key_base64":"/wA=","headers":[{"name":"`+"\ufffd"+`","name_base64":"ww==","value":null,"value_base64":"gA=="},{"name":"null","value":null},{"name":"null","value":""}],"value":null,"value_base64":"/g=="}`,
 		`"timestamp":"1970-01-01T00:00:00Z","key":"","value":""}`)
 	if _, complaint, code := s.try(exported, "produce copy --input json"); code != exitOK {
 		s.Fatal(complaint)

@@ -150,9 +150,10 @@ func (p *program) describe(pc uint64) *breakpoint {
 		return b
 	}
 	instruction := p.decode(pc)
-	file, _, function := p.table.PCToLine(pc)
+	function := p.table.PCToFunc(pc)
 	b := &breakpoint{instruction: instruction, kind: kindAtomic, library: !p.ours(pc)}
-	mutex := strings.HasSuffix(file, "sync/mutex.go")
+	// An inlined compare-and-swap can have the line of the caller, while the branch on its result keeps its own.
+	mutex := p.inMutex(pc) || instruction.Op == x86asm.CMPXCHG && p.inMutex(p.nextBranch(pc))
 	switch {
 	case pc == p.allocate:
 		b.kind = kindAllocation
@@ -163,6 +164,22 @@ func (p *program) describe(pc uint64) *breakpoint {
 	}
 	p.breakpoints[pc] = b
 	return b
+}
+
+func (p *program) inMutex(pc uint64) bool {
+	file, _, _ := p.table.PCToLine(pc)
+	return strings.HasSuffix(file, "sync/mutex.go")
+}
+
+// nextBranch returns the address of the first jump, call or return after pc.
+func (p *program) nextBranch(pc uint64) uint64 {
+	for {
+		instruction := p.decode(pc)
+		if _, relative := instruction.Args[0].(x86asm.Rel); relative || instruction.Op == x86asm.RET || instruction.Op == 0 {
+			return pc
+		}
+		pc += uint64(instruction.Len)
+	}
 }
 
 func (p *program) ours(pc uint64) bool {

@@ -1,8 +1,8 @@
 package releasetest
 
 import (
+	"archive/zip"
 	"bytes"
-	"compress/gzip"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -17,7 +17,8 @@ import (
 	"golang.org/x/tools/go/gcexportdata"
 )
 
-const apiBaseline = "api.gz"
+// apiBaseline has the export data of each package under its import path.
+const apiBaseline = "api.zip"
 
 // expectCompatibleAPI checks that the module keeps the names that the previous release has promised.
 func expectCompatibleAPI(t *testing.T, module []*types.Package) {
@@ -45,9 +46,13 @@ func recordAPI(t *testing.T, packages []*types.Package) {
 		return !slices.Contains(promised, strings.TrimPrefix(p.Path(), prefix))
 	})
 	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	must(t, gcexportdata.WriteBundle(w, nil, shown)) // without source positions
-	must(t, w.Close())
+	archive := zip.NewWriter(&packed)
+	for _, p := range shown {
+		w, err := archive.Create(p.Path())
+		must(t, err)
+		must(t, gcexportdata.Write(w, nil, p)) // without source positions
+	}
+	must(t, archive.Close())
 	must(t, os.WriteFile(baseline(*record, apiBaseline), packed.Bytes(), 0o644))
 }
 
@@ -59,13 +64,18 @@ func modulePath(packages []*types.Package) string {
 
 // releasedAPI moves a release's packages to the given module path, because apidiff compares types by their full path.
 func releasedAPI(t *testing.T, release, module string) []*types.Package {
-	packed, err := os.ReadFile(baseline(release, apiBaseline))
+	archive, err := zip.OpenReader(baseline(release, apiBaseline))
 	must(t, err)
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	must(t, err)
+	defer archive.Close()
 	imports := map[string]*types.Package{}
-	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), imports)
-	must(t, err)
+	var released []*types.Package
+	for _, file := range archive.File {
+		r, err := file.Open()
+		must(t, err)
+		p, err := gcexportdata.Read(r, token.NewFileSet(), imports, file.Name)
+		must(t, err)
+		released = append(released, p)
+	}
 	prefix := modulePath(released) + "/"
 	for path, p := range imports {
 		if directory, ok := strings.CutPrefix(path, prefix); ok {

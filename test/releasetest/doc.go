@@ -7,7 +7,7 @@
 //
 //	go test ./test/releasetest -run 'GoAPI|Names|Opens|Session' -args -record=COMMIT
 //
-// Then delete api.gz and api-names.txt of the release before it.
+// Then delete api.zip and api-names.txt of the release before it.
 // The transcripts of the native protocol are written, not recorded; that command checks them against the release.
 //
 // The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier
