@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"uuid"
 )
 
 // avroReader writes Avro's binary encoding as JSON, in the order of the schema. After an error it reads zeros.
@@ -167,7 +168,7 @@ func (r *avroReader) binary(t *avroType, data []byte) {
 		}
 	}
 	if t.logical == "uuid" && len(data) == 16 {
-		r.text(formatUUID(data))
+		r.text(uuid.UUID(data).String())
 	} else {
 		r.text(hex.EncodeToString(data))
 	}

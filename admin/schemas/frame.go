@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 )
 
 // Serializers can name the schema in these headers instead of a prefix. The last header of a name counts.
@@ -67,7 +68,7 @@ func parseKey(text string) (schemaKey, error) {
 
 func (k schemaKey) String() string {
 	if k.id == 0 {
-		return formatUUID(k.guid[:])
+		return uuid.UUID(k.guid).String()
 	}
 	return strconv.Itoa(int(k.id))
 }
@@ -77,8 +78,4 @@ func (k schemaKey) path() string {
 		return "/schemas/guids/" + k.String()
 	}
 	return "/schemas/ids/" + k.String()
-}
-
-func formatUUID(b []byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -54,7 +55,7 @@ func (s *sampler) avro(t *avroType, outer []*avroType) {
 	case t.isDecimal():
 		s.out.WriteByte('0')
 	case t.logical == "uuid":
-		s.text(formatUUID(make([]byte, 16)))
+		s.text(uuid.Nil().String())
 	default: // zero bytes decode to the zero value
 		r := avroReader{data: make([]byte, 256)}
 		if r.value(t, depthMax); r.err != nil {

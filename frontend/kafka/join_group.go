@@ -18,9 +18,9 @@ package kafka
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"net"
+	"uuid"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -70,10 +70,7 @@ func askMembers[A any](ctx context.Context, c *call, groupID string, request any
 
 // newMemberID returns what makes a member's id unlike all others: a random UUID, as in Kafka.
 func newMemberID() string {
-	var id [16]byte
-	rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+	return uuid.NewV4().String()
 }
 
 // clientHost names a client's machine as Kafka does: a slash, and its address.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"unsafe"
+	"uuid"
 
 	"golang.org/x/sys/unix"
 )
@@ -64,7 +65,7 @@ func withQgroup(info Info, qgroup fs.FS) (limited Info, uncommitted int64) {
 func qgroupDirectory(descriptor int) (string, error) {
 	var fileSystem struct {
 		_  [2]uint64
-		id [16]byte
+		id uuid.UUID
 		_  [992]byte
 	}
 	if err := ioctl(descriptor, btrfsFSInfo, unsafe.Pointer(&fileSystem)); err != nil {
@@ -77,8 +78,7 @@ func qgroupDirectory(descriptor int) (string, error) {
 	if err := ioctl(descriptor, btrfsInodeLookup, unsafe.Pointer(&lookup)); err != nil {
 		return "", err
 	}
-	id := fileSystem.id
-	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/qgroups/0_%d", id[:4], id[4:6], id[6:8], id[8:10], id[10:], lookup.subvolume), nil
+	return fmt.Sprintf("/sys/fs/btrfs/%s/qgroups/0_%d", fileSystem.id, lookup.subvolume), nil
 }
 
 func ioctl(descriptor int, request uintptr, argument unsafe.Pointer) error {
