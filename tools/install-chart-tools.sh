@@ -15,7 +15,7 @@ for tool in helm kubectl kube-{apiserver,controller-manager,scheduler,proxy} kub
   fi
   ln -sf "$found" "$to/$tool"
 done
-[ -x "$to/kubeconform" ] || GOBIN=$to "$go" install github.com/yannh/kubeconform/cmd/kubeconform@v0.7.0
+[ -x "$to/kubeconform" ] || GOBIN=$to "$go" install github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0
 
 # The node needs root on Debian; rendering the chart does not. The runtime's packages are only unpacked, because
 # installing containerd would start a service and remove Docker's own.
@@ -45,7 +45,7 @@ fi
 command -v jq >/dev/null || { apt-get update -qq && apt-get install -qq -y jq; }
 module() { (cd / && "$go" mod download -json "$1") | jq -er .Dir; }
 kubernetes=$(module k8s.io/kubernetes@v1.35.0)
-operator=$(module github.com/prometheus-operator/prometheus-operator@v0.85.0)
+operator=$(module github.com/prometheus-operator/prometheus-operator@v0.96.0)
 strict='walk(if type != "object" then .
   elif .format == "int-or-string" then {type: ["string", "integer"]}
   elif .type == "object" and .properties then .additionalProperties = false

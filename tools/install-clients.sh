@@ -9,7 +9,7 @@ mkdir -p "$1"
 to=$(cd "$1" && pwd)
 from=test/clienttest/testdata
 kafka_versions=("java 4.4.0" "java-2.8 2.8.2") # folder, version
-maven_copy=org.apache.maven.plugins:maven-dependency-plugin:2.8:copy-dependencies
+maven_copy=org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 
 # need CLIENTS DEBIAN_PACKAGES CHECK: whether the check, a command line, succeeds, or does so once the packages are installed.
 need() {

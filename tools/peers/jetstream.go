@@ -11,7 +11,7 @@ import (
 )
 
 // natsVersion is the latest release that builds with this module's Go version.
-const natsVersion = "v2.15.3"
+const natsVersion = "v2.15.4"
 
 // installNATS builds the server outside this module, so that it is not a dependency.
 func (o *options) installNATS(ctx context.Context) error {
