@@ -4,6 +4,7 @@ import (
 	"crypto/pbkdf2"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/internal/auth/jaas"
+	"ringlog/internal/auth/tlsconn"
 )
 
 // peerKeyIterations is part of the peer protocol.
@@ -36,11 +38,12 @@ func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...
 	for i := range subjects {
 		subjects[i] = strings.TrimPrefix(subjects[i], userPrefix)
 	}
-	check := func(s subject) error {
+	check := func(certificate *x509.Certificate) error {
+		s := subjectOf(certificate)
 		if !slices.Contains(subjects, s.java) && !slices.Contains(subjects, s.legacy) {
 			return fmt.Errorf("certificate subject %q is not in %s", s.java, peerPrincipals)
 		}
-		return nil
+		return tlsconn.CheckSubject(certificate)
 	}
 	loader := &tlsLoader{scope: scope{s, names}, clientAuth: tls.RequireAndVerifyClientCert, log: log}
 	files := peerFiles(loader, host)
@@ -56,8 +59,8 @@ func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...
 			}
 			subjects = []string{own.java}
 		}
-		config.VerifyConnection = func(state tls.ConnectionState) error { return check(subjectOf(state.PeerCertificates[0])) }
-		return config, check(own)
+		config.VerifyConnection = func(state tls.ConnectionState) error { return check(state.PeerCertificates[0]) }
+		return config, check(config.Certificates[0].Leaf)
 	}
 	return files, files.open(a)
 }

@@ -18,6 +18,7 @@ import (
 
 	"ringlog/frontend"
 	"ringlog/internal/auth/kerberos"
+	"ringlog/internal/auth/tlsconn"
 	"ringlog/meta"
 )
 
@@ -238,6 +239,10 @@ func (s *Session) identify(certificate *x509.Certificate) error {
 		return nil
 	}
 	subject := subjectOf(certificate)
+	if err := tlsconn.CheckSubject(certificate); err != nil {
+		s.auditFailure(subject.java, err)
+		return ErrAuthentication
+	}
 	id := identityOf(s.listener.rules, subject)
 	if id == nil {
 		s.auditFailure(subject.java, errors.New("no principal mapping rule matches"))

@@ -84,7 +84,6 @@ func TestNamesOfACertificate(t *testing.T) {
 		full, deniedOnly []string
 	}{
 		{device, "DEFAULT", []string{deviceJava, deviceLegacy}, nil},
-		{withSubject(t, "300c310a30080603550403020105"), "DEFAULT", []string{"CN=#020105", "2.5.4.3=#020105"}, nil}, // an integer, not "CN=5"
 		{certificateOf("CN=a=b"), "DEFAULT", []string{`CN=a\=b`, "CN=a=b"}, nil},
 		{certificateOf("CN=a=b"), anyCN, []string{`a\=b`, "a=b"}, nil},
 		{certificateOf("CN=a=b"), "RULE:CN=(.*)=(.*)/$1-$2/", []string{`a\-b`, "a-b"}, nil},
@@ -161,6 +160,26 @@ func TestPeerPrincipalsInEitherSpelling(t *testing.T) {
 		settings := Settings{pemstore.Keystore: r.path("broker"), pemstore.Truststore: r.path("trust"), peerPrincipals: listed}
 		if _, err := settings.PeerTLS(new(Authority), slog.New(slog.DiscardHandler), "localhost", "PEER"); (err == nil) != want {
 			t.Errorf("%s: %v", listed, err)
+		}
+	}
+}
+
+// Java names this certificate "CN=bob", so it must not get past a rule for bob under another name.
+func TestSubjectThatIsNoTextIdentifiesNobody(t *testing.T) {
+	const generalStringCN = "300e310c300a06035504031b03626f62"
+	r := newRenewal(t)
+	r.issue("bob", r.ca, func(c *x509.Certificate) { c.RawSubject = withSubject(t, generalStringCN).RawSubject })
+	settings := Settings{pemstore.Keystore: r.path("bob"), pemstore.Truststore: r.path("trust"), peerPrincipals: "CN=#1b03626f62"}
+	if _, err := settings.PeerTLS(new(Authority), slog.New(slog.DiscardHandler), "localhost", "PEER"); err == nil || !strings.Contains(err.Error(), "unsupported type") {
+		t.Errorf("as a peer: %v", err)
+	}
+	pair, err := tls.LoadX509KeyPair(r.path("bob"), r.path("bob"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rules := range []string{"DEFAULT", "RULE:.*/guest/"} {
+		if _, s := connectWith(t, pair.Leaf, rules, Settings{}); s.Principal() != "" {
+			t.Errorf("%s: admitted as %s", rules, s.Principal())
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -20,13 +21,24 @@ func VerifyHost(leaf *x509.Certificate, host string) error {
 		return err
 	}
 	names := leaf.DNSNames
-	if len(names) == 0 {
+	if len(names) == 0 && CheckSubject(leaf) == nil {
 		names = []string{leaf.Subject.CommonName}
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return covers(name, host) }) {
 		return nil
 	}
 	return err
+}
+
+// CheckSubject rejects a subject with a value that package x509 does not read as text. Java reads some of those, so the
+// certificate would have another name than in Kafka, and escape the rules for that name.
+func CheckSubject(certificate *x509.Certificate) error {
+	for _, attribute := range certificate.Subject.Names {
+		if _, isText := attribute.Value.(string); !isText {
+			return fmt.Errorf("attribute %s of the certificate's subject has an unsupported type; issue it as a UTF8String", attribute.Type)
+		}
+	}
+	return nil
 }
 
 func covers(name, host string) bool {

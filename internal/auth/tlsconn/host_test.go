@@ -41,6 +41,10 @@ func TestVerifyHost(t *testing.T) {
 	if VerifyHost(new(x509.Certificate), "") == nil {
 		t.Error("an unknown host matches an empty common name")
 	}
+	unread := pkix.Name{CommonName: "b1.test", Names: []pkix.AttributeTypeAndValue{{Value: "b1.test"}, {Value: 5}}}
+	if VerifyHost(&x509.Certificate{Subject: unread}, "b1.test") == nil {
+		t.Error("a common name counts although a more specific one may follow it")
+	}
 }
 
 func TestVerifyLikeKafka(t *testing.T) {
