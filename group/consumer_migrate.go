@@ -236,7 +236,8 @@ func (g *consumerGroup) maybeDowngrade(c call, leaving []*consumerMember) bool {
 		if leaves[member] {
 			continue
 		}
-		if member.classic == nil {
+		// The record of a classic group cannot hold a longer instance id, which a stored member may have.
+		if member.classic == nil || len(member.instance) > storedTextBytesMax {
 			return false
 		}
 		staying = append(staying, member)

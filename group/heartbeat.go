@@ -29,8 +29,8 @@ func (s sender) check(epochMin int32) error {
 		return invalidRequest("RackId can't be empty")
 	case s.member == "":
 		return invalidRequest("MemberId can't be empty")
-	case max(len(s.group), len(s.member)) > storedTextBytesMax:
-		return invalidRequest(fmt.Sprintf("GroupId or MemberId is longer than %d bytes", storedTextBytesMax))
+	case max(len(s.group), len(s.member), len(instanceOf(s.instance))) > storedTextBytesMax:
+		return invalidRequest(fmt.Sprintf("GroupId, MemberId or InstanceId is longer than %d bytes", storedTextBytesMax))
 	case s.epoch < epochMin:
 		return invalidRequest("MemberEpoch is invalid")
 	}

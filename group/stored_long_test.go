@@ -1,9 +1,11 @@
 package group
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -44,5 +46,35 @@ func TestNoClientMakesTheLogUnreadable(t *testing.T) {
 				r.restart()
 			}
 		})
+	}
+}
+
+func TestLongInstanceIDIsRejected(t *testing.T) {
+	r := newMembersRig(t, "orders")
+	r.config.Consumer = testConfig().Consumer
+	r.ask(&ConsumerHeartbeat{GroupID: "g", MemberID: "m", InstanceID: new(strings.Repeat("x", storedTextBytesMax+1)),
+		RebalanceTimeoutMillis: 60_000, Names: []string{"orders"}, OwnedGiven: true})
+	if len(r.log) != 0 {
+		t.Errorf("the member was stored in %d records", len(r.log))
+	}
+}
+
+// kmsg encodes a classic group with such a member as nil, which is a tombstone.
+func TestGroupWithAStoredLongInstanceIDSurvivesAClassicJoin(t *testing.T) {
+	r := newMembersRig(t, "orders")
+	r.config.Consumer = testConfig().Consumer
+	r.ask(&ConsumerHeartbeat{GroupID: "g", MemberID: "m", InstanceID: new("instance"), RebalanceTimeoutMillis: 60_000, Names: []string{"orders"}, OwnedGiven: true})
+	short, long := kbin.AppendCompactString(nil, "instance"), kbin.AppendCompactBytes(nil, bytes.Repeat([]byte("x"), storedTextBytesMax+1))
+	for i := range r.log {
+		r.log[i].Value = bytes.Replace(r.log[i].Value, short, long, 1)
+	}
+	r.restart()
+	metadata := (&kmsg.ConsumerMemberMetadata{Topics: []string{"orders"}}).AppendTo(nil)
+	joined := r.ask(&Join{GroupID: "g", MemberID: "m", SessionTimeoutMillis: 45_000, RebalanceTimeoutMillis: 60_000,
+		ProtocolType: "consumer", Protocols: []Protocol{{Name: "range", Metadata: metadata}}}).(*JoinAnswer)
+	r.ask(&Sync{GroupID: "g", MemberID: "m", Generation: joined.Generation})
+	r.restart()
+	if joined.Err != nil || r.machine.group("g") == nil {
+		t.Errorf("the join failed or the group is gone: %v", joined.Err)
 	}
 }

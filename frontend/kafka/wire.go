@@ -127,10 +127,13 @@ func appendString(dst []byte, text string, flexible bool) []byte {
 }
 
 func appendNullableString(dst []byte, text *string, flexible bool) []byte {
-	if flexible {
-		return kbin.AppendCompactNullableString(dst, text)
+	switch {
+	case text != nil:
+		return appendString(dst, *text, flexible)
+	case flexible:
+		return kbin.AppendCompactNullableString(dst, nil)
 	}
-	return kbin.AppendNullableString(dst, text)
+	return kbin.AppendNullableString(dst, nil)
 }
 
 // appendBytesLen appends the length of bytes that follow.
@@ -214,7 +217,7 @@ func (l *leadersNamed) appendEndpoints(field []byte, s *session) []byte {
 		field = kbin.AppendInt32(field, b.ID)
 		field = kbin.AppendCompactString(field, host)
 		field = kbin.AppendInt32(field, port)
-		field = kbin.AppendCompactNullableString(field, b.Rack)
+		field = appendNullableString(field, b.Rack, true)
 		field = append(field, 0)
 	}
 	return field
