@@ -35,6 +35,10 @@ python_clients() {
   "$to/python/bin/pip" install --quiet --disable-pip-version-check -r "$from/python/requirements.txt"
   python3 -m venv "$to/python-2.0"
   "$to/python-2.0/bin/pip" install --quiet --disable-pip-version-check kafka-python==2.0.2 six
+  # The copy of six in that release cannot be imported since Python 3.12.
+  local packages
+  packages=$("$to/python-2.0/bin/python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
+  cp "$packages/six.py" "$packages/kafka/vendor/six.py"
   cp "$from"/python/*.py "$to/python/"
 }
 

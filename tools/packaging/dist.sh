@@ -8,7 +8,7 @@ export COPYFILE_DISABLE=1 # tar on macOS would add ._ files
 
 go=${GO:-go}
 dist=${DIST:-dist}
-nfpm=${NFPM:-$go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2}
+nfpm=${NFPM:-$go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0}
 VERSION=${VERSION:-$(cat cmd/ringlog/VERSION)}
 export VERSION=${VERSION#v}
 
