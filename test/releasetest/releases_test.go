@@ -121,7 +121,7 @@ func releasedBinary(t *testing.T, commit string) string {
 	stage, err := os.MkdirTemp(dir, "building-")
 	must(t, err)
 	defer os.RemoveAll(stage)
-	// The tags in GOFLAGS are this tree's, not the release's. The dependencies come from the build cache, and the
+	// The tags in GOFLAGS are this tree's, not the release's. Unchanged dependencies come from the build cache, and the
 	// release's own packages compile in half the time without optimization and debug information.
 	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-tags=", "-gcflags=./...=-N -l -dwarf=false", "-ldflags=-s -w",
 		"-o", stage, "./cmd/ringlog")
