@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ringlog/test/kit/loopfs"
+	"ringlog/test/kit/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -147,6 +148,9 @@ func TestUnusableCatalogDoesNotBecomeTheSpare(t *testing.T) {
 }
 
 func TestCatalogWithAWriteErrorDoesNotBecomeTheSpare(t *testing.T) {
+	if testenv.RanAlone(t) { // the limit below also applies to the files that go test writes
+		return
+	}
 	const writable = 4 * blockBytes
 	w, dir := openCopy(t, "testdata/version2")
 	check(t, w.Commit(Catalog{"events": {Rewrite: &Rewrite{Batch: make([]byte, writable)}}}))
