@@ -125,6 +125,7 @@ func TestSnappyAsJavaClientsFrameIt(t *testing.T) {
 // that uses the extension must not be stored as Snappy.
 func TestS2BlocksAreNotSnappy(t *testing.T) {
 	plain := bytes.Repeat([]byte("0123456789abcdef0123456789ABCDEF"), 4000)
+	//lint:ignore SA1019 the test needs a block in this format
 	block := s2.EncodeBetter(nil, plain)
 	if got, err := s2.Decode(nil, block); err != nil || !bytes.Equal(got, plain) {
 		t.Fatal("the library does not read its own block")
