@@ -16,7 +16,9 @@ func TestVersionIsAReleaseOfTheChangelog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if newest := regexp.MustCompile(`(?m)^## \d.*\n`).Find(changelog); string(newest) != "## "+versionFile {
+	// The first section has the number as its heading, or names it while it is unreleased.
+	newest := regexp.MustCompile(`(?m)^## (?:Unreleased\n\nThis will be release (\S+)\.|(.*))`).FindStringSubmatch(string(changelog))
+	if newest == nil || newest[1]+newest[2]+"\n" != versionFile {
 		t.Errorf("the newest release in CHANGELOG.md is %q, but VERSION holds %q", newest, versionFile)
 	}
 }
