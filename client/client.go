@@ -95,6 +95,7 @@ type Client struct {
 	metadata metadataCache
 	log      logger
 	counters counters
+	readers  registry // consumers and workers
 }
 
 // Dial connects to a cluster. It tries each of config.Brokers once and fails if none responds.
@@ -140,6 +141,9 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 // Close closes all connections. Close producers and consumers first: records that are still buffered
 // fail with ErrClosed, and consumers do not leave their groups.
 func (c *Client) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), closeGrace)
+	defer cancel()
+	c.closeAll(ctx, c.readers.seal())
 	c.cancel(ErrClosed)
 	c.running.Wait()
 	c.conns.wait()
