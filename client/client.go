@@ -20,7 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/securedial"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -113,7 +113,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	if config.DialContext == nil {
 		config.DialContext = new(net.Dialer).DialContext
 	}
-	config.DialContext = clientauth.Config{TLS: config.TLS, SASL: config.SASL}.Native(config.DialContext)
+	config.DialContext = securedial.Config{TLS: config.TLS, SASL: config.SASL}.Native(config.DialContext)
 	c := &Client{config: config, log: logger{out: config.Logger}}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/securedial"
 	"ringlog/internal/auth/tlsconn"
 	"ringlog/internal/base/hostport"
 	"ringlog/perf"
@@ -66,7 +67,7 @@ func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) 
 
 // dialerFor returns a plaintext dialer if config is nil. A frozen broker still accepts connections, so the TLS handshake
 // gets only part of a long timeout, which leaves time to try another broker.
-func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
+func dialerFor(config *tls.Config, timeout time.Duration) securedial.Dialer {
 	plain := &net.Dialer{Timeout: min(timeout, dialTimeoutMax)}
 	if config == nil {
 		return plain.DialContext

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/securedial"
 	"ringlog/internal/base/framing"
 )
 
@@ -20,7 +20,7 @@ import (
 // pass, a full disk among it, without a word until its time is up, and of what does not pass it keeps
 // the code and drops the broker's sentence (KIP-467).
 type refusals struct {
-	dialer clientauth.Dialer
+	dialer securedial.Dialer
 
 	mu   sync.Mutex
 	last *refusal

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/auth/clientauth"
+	"ringlog/internal/auth/securedial"
 )
 
 // Kind is a kind of Event.
@@ -86,7 +86,7 @@ func (t *Tap) recordFirstResponse(address string) {
 }
 
 // Wrap taps the connections of dial, which use the Kafka protocol or else the native one.
-func (t *Tap) Wrap(dial clientauth.Dialer, kafka bool) clientauth.Dialer {
+func (t *Tap) Wrap(dial securedial.Dialer, kafka bool) securedial.Dialer {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		socket, err := dial(ctx, network, address)
 		switch {

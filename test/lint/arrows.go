@@ -118,7 +118,7 @@ var arrows = []arrow{
 // innards may be imported by every package in their layer or above: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
 var innards = []string{"internal/base/...", "internal/adminwire", "group/census", "group/queuetag", "group/share", "group/streams", "net/zerocopy", "record/recordjson",
-	"broker/admission", "broker/clientmetrics", "cluster/rpc", "group/deadletter", "replication/lostlogs", "internal/nativewire", "replication/salvage", "group/txn", "frontend/security", "internal/auth/clientauth", "internal/auth/jaas", "internal/auth/kerberos", "internal/auth/tlsconn"}
+	"broker/admission", "broker/clientmetrics", "cluster/rpc", "group/deadletter", "replication/lostlogs", "internal/nativewire", "replication/salvage", "group/txn", "frontend/security", "internal/auth/clientauth", "internal/auth/jaas", "internal/auth/kerberos", "internal/auth/securedial", "internal/auth/tlsconn"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"test/kit/...", "admin/drill/devcluster", "internal/auth/devcert"}

@@ -17,6 +17,7 @@ var rules = []Rule{
 	{"layers", checkLayers},
 	{"arrows", checkArrows},
 	{"libraries", checkLibraries},
+	{"client-modules", checkClientModules},
 	{"pure", checkPure},
 	{"levels", checkLevels},
 	{"console", checkConsole},
