@@ -241,7 +241,7 @@ explore-routine: build ## the same with only routine events, and no operator
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
 	$(GO) test -count=1 ./cmd/ringlog ./test/blackbox ./test/killtest
 
-clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
+clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/applications/clients.md
 	tools/install-clients.sh bin/clients
 	$(GO) test ./test/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster) $(if $(ROLLING),-rolling)
 

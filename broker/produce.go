@@ -17,7 +17,7 @@ import (
 // Acks is what a produce waits for, as Kafka numbers it.
 type Acks int16
 
-// The three promises; see the contract in docs/durability.md.
+// The three promises; see the contract in docs/applications/durability.md.
 const (
 	AcksNone   Acks = 0
 	AcksLeader Acks = 1

@@ -299,7 +299,7 @@ func transactionExample(f *fixture) {
 	f.check(err)
 	f.wantErr(<-ended, client.ErrInvalidRecord)
 
-	page, err := os.ReadFile("../docs/transactions.md")
+	page, err := os.ReadFile("../docs/applications/transactions.md")
 	f.check(err)
 	code, err := os.ReadFile("example_test.go")
 	f.check(err)

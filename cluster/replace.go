@@ -18,7 +18,7 @@ func (retiredError) Unwrap() error { return ErrRetired }
 func (retiredError) Error() string {
 	return "this node was decommissioned or replaced; its data directory may have the only copy of some records, so do not delete it; " +
 		"with all its disks mounted, run ringlog cluster recover --join --data-dir DIRECTORY and start the node again, which makes it a member and keeps the records that the cluster lacks; " +
-		`if the node last ran without this disk, it has a newer directory under the mount point: see "Replaced directories" in docs/recovery.md`
+		`if the node last ran without this disk, it has a newer directory under the mount point: see "Replaced directories" in docs/operating/recovery.md`
 }
 
 // decommissionedError is ErrRetired for a node that has nothing left to lose.

@@ -87,7 +87,7 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 			_ = conn.Close()
 		}
 		if own := n.identity().ClusterID; found.ClusterID != "" && found.ClusterID != own {
-			return nil, fmt.Errorf("dial node %d at %s: %w: it belongs to cluster %s, not %s; check its address and mount, or see docs/recovery.md#a-cluster-that-was-founded-again",
+			return nil, fmt.Errorf("dial node %d at %s: %w: it belongs to cluster %s, not %s; check its address and mount, or see docs/operating/recovery.md#a-cluster-that-was-founded-again",
 				node, want.Address, errOtherServer, found.ClusterID, own)
 		}
 		return nil, fmt.Errorf("dial node %d at %s: %w", node, want.Address, errOtherServer)

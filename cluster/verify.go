@@ -23,7 +23,7 @@ const rivalTimeout = time.Second
 const rehearsalHint = "to rehearse a restore, first run ringlog cluster recover --copy on the copy"
 
 // foreignHint does not rely on the other cluster's status, which needs a broker and a voter that this node's metadata lists.
-const foreignHint = `check peers and the mount; if that cluster has taken the place of this node's, see "A cluster that was founded again" in docs/recovery.md; ` +
+const foreignHint = `check peers and the mount; if that cluster has taken the place of this node's, see "A cluster that was founded again" in docs/operating/recovery.md; ` +
 	"to join it without this node's data, move the directory aside"
 
 // errCopy rejects the second process of a member. Its text is part of the handshake.

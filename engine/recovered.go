@@ -6,7 +6,7 @@ import "slices"
 type Recovered struct {
 	Records int64 // that the segments lacked, and have now
 	// Witnessed: every checkpoint and every journal of that run was there to be read. Then a log of which something durable is missing
-	// is poisoned, but for what the last commit before the end had (docs/durability.md).
+	// is poisoned, but for what the last commit before the end had (docs/applications/durability.md).
 	Witnessed bool
 	// SetAside says that the journals had intact batches which no log got. They may have been acknowledged.
 	SetAside bool

@@ -1,5 +1,5 @@
 // Package extension is the API for programs that embed a broker. Such a program uses the [Log] of a
-// server.Server in process, or adds a [Frontend] to server.Config. docs/extending.md walks through both.
+// server.Server in process, or adds a [Frontend] to server.Config. docs/applications/extending.md walks through both.
 //
 // The broker implements the interfaces of this package.
 package extension

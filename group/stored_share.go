@@ -10,7 +10,7 @@ import (
 	"ringlog/meta"
 )
 
-// The records of a share group are Ringlog's own; docs/format/share.md has their layout.
+// The records of a share group are Ringlog's own; docs/internals/format/share.md has their layout.
 const (
 	keyShareGroup  = 10_002
 	keyShareMember = 10_003

@@ -7,7 +7,7 @@ import (
 	"ringlog/group/streams"
 )
 
-// The records of a streams group are Ringlog's own; docs/format/streams.md has their layout.
+// The records of a streams group are Ringlog's own; docs/internals/format/streams.md has their layout.
 const (
 	keyStreamsGroup    = 10_006
 	keyStreamsTopology = 10_007

@@ -13,7 +13,7 @@ import (
 )
 
 // Offsets of an open transaction are stored under keys of their own. A commit rewrites them as ordinary offsets, so the
-// offsets topic needs no control batches. See docs/format/transactions.md.
+// offsets topic needs no control batches. See docs/internals/format/transactions.md.
 const (
 	keyPendingOffset = 10_000
 	keyTransaction   = 10_001

@@ -17,7 +17,7 @@ const (
 	ProducerIDBlockSize = 1_000
 )
 
-// Command is one change of the cluster. docs/format/metadata.md lists them all.
+// Command is one change of the cluster. docs/internals/format/metadata.md lists them all.
 type Command interface {
 	kind() commandKind
 	encode(e *encoder)

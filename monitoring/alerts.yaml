@@ -532,7 +532,7 @@ groups:
         annotations:
           summary: "A transaction blocks read-committed consumers on {{ $labels.instance }}"
           why: It has been open for longer than the default transaction.max.timeout.ms.
-          action: "Find it with `ringlog txn list`; docs/transactions.md has the remedies."
+          action: "Find it with `ringlog txn list`; docs/applications/transactions.md has the remedies."
 
       - alert: RinglogTLSFilesRejected
         expr: ringlog_security_tls_reload_failures > 0

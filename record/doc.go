@@ -20,7 +20,7 @@
 //	          followed by the records, compressed as one piece or not ------> to the end
 //
 // Integers are big endian. Base offset and leader epoch lie before the CRC, so
-// that a leader patches both without touching the checksum; docs/format/
+// that a leader patches both without touching the checksum; docs/internals/format/
 // record-batch.md describes every field and the records.
 //
 // Who uses what: frontends check what a client sent with a [Validator]; the

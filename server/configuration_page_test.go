@@ -9,7 +9,7 @@ import (
 	"ringlog/meta"
 )
 
-// docs/configuration.md lists every broker, topic and group setting.
+// docs/reference/configuration.md lists every broker, topic and group setting.
 func TestConfigurationPage(t *testing.T) {
 	var page strings.Builder
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "\n", " ").Replace
@@ -42,5 +42,5 @@ func TestConfigurationPage(t *testing.T) {
 	}
 	section("Topic settings", meta.TopicConfigKeys())
 	section("Group settings", meta.GroupConfigKeys())
-	comparePage(t, "../docs/configuration.md", "## Broker settings\n", page.String())
+	comparePage(t, "../docs/reference/configuration.md", "## Broker settings\n", page.String())
 }

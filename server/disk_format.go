@@ -12,7 +12,7 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-// The files of a node with several directories. See docs/format/disks.md.
+// The files of a node with several directories. See docs/internals/format/disks.md.
 const (
 	labelVersion = 2 // 1 until the metadata has moved
 )

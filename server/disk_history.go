@@ -13,7 +13,7 @@ import (
 )
 
 // Each disk of a cluster's broker records in which metadata history its logs were written, and which deletions are
-// foreign to them. That record survives if the metadata is restored without the logs. See docs/format/metadata.md.
+// foreign to them. That record survives if the metadata is restored without the logs. See docs/internals/format/metadata.md.
 
 // historyMark identifies a metadata history.
 type historyMark struct {

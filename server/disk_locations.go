@@ -9,7 +9,7 @@ import (
 )
 
 // location is where a log last lived. Every directory of a node records it, so that one restored disk cannot pass an
-// outdated copy for the log while the disk with the current one is missing. See docs/format/disks.md.
+// outdated copy for the log while the disk with the current one is missing. See docs/internals/format/disks.md.
 type location struct {
 	disk     engine.DiskID
 	sequence uint64 // raised by each change

@@ -15,7 +15,7 @@ import (
 
 // A snapshot from shortly before a crash has the same label as its disk. So each directory has a file that records its own
 // physical identity, which a copy contradicts. It is overwritten in place, which keeps its inode and works on a full disk.
-// See docs/format/disks.md.
+// See docs/internals/format/disks.md.
 
 const (
 	mediumHeader = "ringlog medium 1\n"

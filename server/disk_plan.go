@@ -20,7 +20,7 @@ import (
 //  4. What remains is new, and must be empty.
 //  5. findCopies (disk_medium.go) and findOlderMetadata (disk_restored.go) look for restores that no single label shows.
 //
-// docs/format/disks.md has the results as a table.
+// docs/internals/format/disks.md has the results as a table.
 
 // labelState is what a disk's label shows, compared with the list of disks in the metadata directory.
 type labelState uint8

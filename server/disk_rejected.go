@@ -16,7 +16,7 @@ import (
 )
 
 // A disk that returns while the broker runs may be an older copy with a current label. The engine notices, because it
-// knows where each log ended. Two files make that verdict outlast a restart (see docs/format/disks.md):
+// knows where each log ended. Two files make that verdict outlast a restart (see docs/internals/format/disks.md):
 //
 //   - nodedir.Rejected, on the copy, keeps it offline without opening its logs. The right disk has no mark, and so needs
 //     no command.

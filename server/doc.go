@@ -17,7 +17,7 @@
 //	diskSet        which disks, and which logs on them, may serve                  disks.go, disk_*.go
 //	metadataGuard  conflicts with the quorum, and logs of other histories          metadata_guard.go lists its files
 //
-// docs/fault-model.md says which faults they must survive or detect.
+// docs/operating/fault-model.md says which faults they must survive or detect.
 //
 // # Other files
 //

@@ -10,7 +10,7 @@ import (
 	"ringlog/internal/base/units"
 )
 
-// HTTPConfig configures the HTTP frontend, which docs/http-frontend.md describes.
+// HTTPConfig configures the HTTP frontend, which docs/applications/http-frontend.md describes.
 type HTTPConfig struct {
 	// Addr is the host:port to listen on; "" or "off" disables the frontend.
 	Addr string

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// docs/configuration-sources.md lists every Kafka setting without an effect, with the reason.
+// docs/operating/configuration-sources.md lists every Kafka setting without an effect, with the reason.
 func TestIgnoredSettingsPage(t *testing.T) {
 	var page strings.Builder
 	var listed []string
@@ -50,7 +50,7 @@ func TestIgnoredSettingsPage(t *testing.T) {
 			t.Errorf("%s is ignored without a reason", name)
 		}
 	}
-	comparePage(t, "../docs/configuration-sources.md", "## Ignored Kafka settings\n", page.String())
+	comparePage(t, "../docs/operating/configuration-sources.md", "## Ignored Kafka settings\n", page.String())
 }
 
 func isSetting(name string) bool {

@@ -1,7 +1,7 @@
 package server
 
 // A Kafka broker's file can turn off what the README and the guides promise, even with Kafka's default values. Such
-// settings apply. This table gives startup and doctor their warnings, and docs/migrating.md its list.
+// settings apply. This table gives startup and doctor their warnings, and docs/guide/migrating.md its list.
 
 import (
 	"maps"

@@ -21,7 +21,7 @@ func TestWeakeningSettingsPage(t *testing.T) {
 		}
 		page += fmt.Sprintf("| `%s` | %s | %s | %s |\n", strings.ReplaceAll(w.names, " ", "`, `"), w.condition, sentence(w.consequence), sentence(w.remedy))
 	}
-	comparePage(t, "../docs/migrating.md", "## Settings that weaken a guarantee\n", page+"\nNext: [Runbook](troubleshooting.md).\n")
+	comparePage(t, "../docs/guide/migrating.md", "## Settings that weaken a guarantee\n", page+"\nNext: [Runbook](../operating/troubleshooting.md).\n")
 }
 
 const threeLocalPeers = " peers=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3"

@@ -11,7 +11,7 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-// The files of a move of the metadata to another directory. See docs/format/disks.md.
+// The files of a move of the metadata to another directory. See docs/internals/format/disks.md.
 const (
 	movedVersion = 1
 	moveProperty = "metadata.move"

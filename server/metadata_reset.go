@@ -272,7 +272,7 @@ func (s *Server) explainOtherCluster(err error) error {
 	}
 	return &UnreadableMetadataError{err, "this node's own metadata cannot be read (" + cause.Error() + ")\n" +
 		"if the other cluster is unrelated, correct peers, cluster-id or the mount\n" +
-		`if it has taken the place of this node's, and a node or a backup has the former metadata, see "A cluster that was founded again" in docs/recovery.md` + "\n" +
+		`if it has taken the place of this node's, and a node or a backup has the former metadata, see "A cluster that was founded again" in docs/operating/recovery.md` + "\n" +
 		"if none has it, and the new cluster is to get this node's logs, run " + reset + resetEffect + "\n" +
 		"then start this node, and `ringlog cluster status` names the logs to adopt"}
 }

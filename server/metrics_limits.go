@@ -7,7 +7,7 @@ import (
 )
 
 var limitReached = prometheus.NewDesc("ringlog_limit_reached_total",
-	"Times a limit in this process delayed, rejected or evicted something. docs/limits.md describes each limit.", []string{"limit"}, nil)
+	"Times a limit in this process delayed, rejected or evicted something. docs/operating/limits.md describes each limit.", []string{"limit"}, nil)
 
 // collectLimits also sends zeros, so that the first event shows as an increase.
 func collectLimits(out chan<- prometheus.Metric) {
@@ -17,7 +17,7 @@ func collectLimits(out chan<- prometheus.Metric) {
 }
 
 var limitUsed = prometheus.NewDesc("ringlog_limit_used_ratio",
-	"Share of a bounded table that is in use. For the lag monitor, it is what the groups with members need. docs/limits.md describes each table.", []string{"limit"}, nil)
+	"Share of a bounded table that is in use. For the lag monitor, it is what the groups with members need. docs/operating/limits.md describes each table.", []string{"limit"}, nil)
 
 func collectTableUses(uses []limits.Use, out chan<- prometheus.Metric) {
 	for _, u := range uses {

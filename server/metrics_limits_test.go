@@ -10,7 +10,7 @@ import (
 )
 
 func TestLimitsAreExportedAndDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/limits.md")
+	page, err := os.ReadFile("../docs/operating/limits.md")
 	mustSucceed(t, err)
 	for limit := range limits.All {
 		limit.Count()
@@ -30,7 +30,7 @@ func TestLimitsAreExportedAndDocumented(t *testing.T) {
 			t.Errorf("limit %q is not exported", limit)
 		}
 		if !bytes.Contains(page, fmt.Appendf(nil, "`limit=%q`", limit)) {
-			t.Errorf("docs/limits.md has no row for limit %q", limit)
+			t.Errorf("docs/operating/limits.md has no row for limit %q", limit)
 		}
 	}
 }

@@ -96,23 +96,23 @@ func panels(t *testing.T) (queries []query) {
 	return queries
 }
 
-// documentedQueries reads what docs/metrics.md tells people to ask.
+// documentedQueries reads what docs/reference/metrics.md tells people to ask.
 func documentedQueries(t *testing.T) (queries []query) {
 	t.Helper()
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	written, _, _ := strings.Cut(string(text), "## Reference")
 	for _, found := range regexp.MustCompile("`([^`\n]*\\bringlog_[^`\n]*)`").FindAllStringSubmatch(written, -1) {
-		queries = append(queries, query{"docs/metrics.md", found[1]})
+		queries = append(queries, query{"docs/reference/metrics.md", found[1]})
 	}
 	return queries
 }
 
 // A Kafka metric is translated to the metric whose help names it.
 func TestMonitoringTranslatesKafkaNames(t *testing.T) {
-	page, err := os.ReadFile("../docs/metrics.md")
+	page, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

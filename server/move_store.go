@@ -19,7 +19,7 @@ import (
 // movesHeader is the first line of the file.
 const movesHeader = "ringlog moves 1"
 
-// moveStore implements broker.MoveStore in the metadata directory. See docs/format/moves.md.
+// moveStore implements broker.MoveStore in the metadata directory. See docs/internals/format/moves.md.
 type moveStore struct{ dir *nodedir.Dir }
 
 // moveLine begins with a line break, so that an append is readable after a torn one.

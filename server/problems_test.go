@@ -25,9 +25,9 @@ import (
 var alertsWithoutAKind = strings.Fields(`RinglogBug RinglogSlowFlushes RinglogMirrorBehind RinglogProducesRefused RinglogSlowProduces
 	RinglogConnectionsRefused RinglogClocksApart RinglogSmallBatches RinglogUnevenTopic RinglogDeadLettersStuck RinglogDeadLettersWithoutCopies RinglogQueueLostRecords RinglogQueueHasDeadRecords`)
 
-// The tables of docs/troubleshooting.md give each kind its alerts, or the reason why it has none.
+// The tables of docs/operating/troubleshooting.md give each kind its alerts, or the reason why it has none.
 func TestEveryKindHasAnAlertOrAReason(t *testing.T) {
-	page, err := os.ReadFile("../docs/troubleshooting.md")
+	page, err := os.ReadFile("../docs/operating/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}

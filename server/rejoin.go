@@ -133,7 +133,7 @@ func (g *metadataGuard) fetchMetadata(ctx context.Context, options cluster.Rejoi
 		timeout = holdInterval
 	}
 	expired := fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
-		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, joinTimeoutSetting)
+		"other voters must be running: see \"Restored disks\" in docs/operating/recovery.md", timeout, joinTimeoutSetting)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, expired)
 	defer cancel()
 	options.AnyGeneration = markedForRejoin(g.config.DataDir)

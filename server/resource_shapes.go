@@ -1,7 +1,7 @@
 package server
 
 // The shapes of the JSON API. Fields are added, and never renamed or removed: scripts read them. What they mean stands
-// in their tag, of which docs/http.md is made.
+// in their tag, of which docs/reference/http.md is made.
 
 type brokerShape struct {
 	Node               int32   `json:"node" about:"broker id"`

@@ -43,7 +43,7 @@ func fields(shape reflect.Type, indent string, list *strings.Builder) {
 	}
 }
 
-// docs/http.md has every resource with every field that it answers with.
+// docs/reference/http.md has every resource with every field that it answers with.
 func TestTheHTTPPageListsEveryField(t *testing.T) {
 	s := usedBroker(t)
 	fallBehind(t, s)
@@ -76,7 +76,7 @@ func TestTheHTTPPageListsEveryField(t *testing.T) {
 			t.Errorf("%s has a field that no tag explains:\n%s", path, page.String())
 		}
 	}
-	comparePage(t, "../docs/http.md", "## Resources\n", page.String())
+	comparePage(t, "../docs/reference/http.md", "## Resources\n", page.String())
 }
 
 // ask gets a resource that has to be there.

@@ -94,7 +94,7 @@ func TestGroupsInUseComeBeforeAbandonedOnes(t *testing.T) {
 }
 
 func TestEveryTableIsDescribedAndDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/limits.md")
+	page, err := os.ReadFile("../docs/operating/limits.md")
 	mustSucceed(t, err)
 	uses := start(t, testConfig(t, t.TempDir())).tableUses()
 	if len(uses) != 19 {

@@ -78,7 +78,7 @@ func examineRing(f *Facts, l *list) {
 	}
 }
 
-const inSeccompProfile = " in the seccomp profile: run the container with --security-opt seccomp=tools/packaging/seccomp.json (docs/install.md says what that exposes)"
+const inSeccompProfile = " in the seccomp profile: run the container with --security-opt seccomp=tools/packaging/seccomp.json (docs/guide/install.md says what that exposes)"
 
 func examineZeroCopy(f *Facts, l *list) {
 	const check = "zero-copy"

@@ -12,7 +12,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 )
 
-// loseMajority destroys the disks of all nodes but one, and follows the runbook in docs/recovery.md.
+// loseMajority destroys the disks of all nodes but one, and follows the runbook in docs/operating/recovery.md.
 func loseMajority(ctx context.Context, r *Run) error {
 	controller, err := r.Find(Controller, 0)
 	if err != nil {

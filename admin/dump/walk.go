@@ -94,7 +94,7 @@ func (w *walker) view(f *file, position int64, size int, limit int64) ([]byte, e
 // resync looks behind damage for the next batch whose checksum holds, and whose offsets lie at or
 // above from, as far as a segment may reach: where the damaged bytes end. found is false when there is none below limit.
 func (w *walker) resync(f *file, position, limit, from int64) (at int64, batch record.Batch, found bool, err error) {
-	const magicAt = 16 // of a batch; docs/format/record-batch.md
+	const magicAt = 16 // of a batch; docs/internals/format/record-batch.md
 	limit = min(limit, f.size)
 	for at = position; at+record.HeaderBytes <= limit; {
 		view, err := w.view(f, at, record.HeaderBytes, limit)

@@ -207,7 +207,7 @@ func TestRefusesForeignHostNames(t *testing.T) {
 	}
 }
 
-// Whoever knows only the address finds the rest, and a path that is misspelt is answered as docs/http.md says: in JSON.
+// Whoever knows only the address finds the rest, and a path that is misspelt is answered as docs/reference/http.md says: in JSON.
 func TestTheIndexNamesEveryPath(t *testing.T) {
 	server := start(t, func(o *endpoint.Options) {
 		o.Resources = []endpoint.Resource{{Name: "topics", Get: func(context.Context, endpoint.Question) (any, error) { return "the topics", nil }}}

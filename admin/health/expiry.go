@@ -10,9 +10,9 @@ import (
 )
 
 var (
-	clockSkewRule = Rule{Kind: "clock-skew", Severity: Warning, doc: "expiry.md#agreed-time", cluster: wrongClocks,
+	clockSkewRule = Rule{Kind: "clock-skew", Severity: Warning, doc: "operating/expiry.md#agreed-time", cluster: wrongClocks,
 		remedy: "Correct the clock and the time service on that host, and check the result with `ringlog cluster expiry`."}
-	expiryPausedRule = Rule{Kind: "expiry-paused", Severity: Warning, doc: "expiry.md#agreed-time",
+	expiryPausedRule = Rule{Kind: "expiry-paused", Severity: Warning, doc: "operating/expiry.md#agreed-time",
 		broker: func(_ *Facts, b *Broker) string {
 			if b.Expiry == nil || !b.Expiry.Alarming() || b.Expiry.Paused == adminwire.PauseMetadataConflict { // the conflict has the remedy
 				return ""
@@ -20,7 +20,7 @@ var (
 			return "has paused expiry: " + b.Expiry.Detail
 		},
 		remedy: "Correct that cause before its disks fill or, if its time is right, end the pause with `ringlog cluster expiry resume --execute`."}
-	retentionHeldRule = Rule{Kind: "retention-held", Severity: Warning, doc: "expiry.md#retention-settings", broker: heldSettings,
+	retentionHeldRule = Rule{Kind: "retention-held", Severity: Warning, doc: "operating/expiry.md#retention-settings", broker: heldSettings,
 		remedy: "Give the settings that its log names one value, in every broker's file or with `ringlog config set broker all NAME=VALUE`."}
 )
 

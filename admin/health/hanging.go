@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical, Unhealthy: true, doc: "transactions.md#lost-outcomes",
+var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical, Unhealthy: true, doc: "applications/transactions.md#lost-outcomes",
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.HangingCount > 0, "has %d transaction(s) that no coordinator will end", b.HangingCount)
 	},

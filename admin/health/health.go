@@ -1,7 +1,7 @@
 // Package health turns facts about a cluster into problems. It is pure: `cluster status` gathers the facts through the
 // Kafka protocol, the console through clusterview, and the metrics from their own broker.
 //
-// A new kind of problem is a row of Rules, the fact that the row reads, and a row in docs/troubleshooting.md.
+// A new kind of problem is a row of Rules, the fact that the row reads, and a row in docs/operating/troubleshooting.md.
 // Its summary names the cause that is known, its remedy has one command, and everything else belongs in its doc section.
 //
 // This package is implementation, and can change in any release.

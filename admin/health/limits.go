@@ -20,7 +20,7 @@ var (
 )
 
 func limitRule(kind Kind, severity Severity, level limits.Level) Rule {
-	return Rule{Kind: kind, Severity: severity, doc: "limits.md#warnings", findings: func(b *Broker) (found []finding) {
+	return Rule{Kind: kind, Severity: severity, doc: "operating/limits.md#warnings", findings: func(b *Broker) (found []finding) {
 		for _, u := range b.Limits {
 			if u.Level() == level {
 				found = append(found, finding{predicate: describeUse(u), remedy: u.Table.Describe().Remedy})

@@ -15,7 +15,7 @@ const lostNamedMax = 8
 // LostLogsMax bounds Broker.Lost.
 const LostLogsMax = 100
 
-var logsLost = Rule{Kind: "logs-lost", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-lost-last-log", problems: func(f *Facts) (found []Problem) {
+var logsLost = Rule{Kind: "logs-lost", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#a-lost-last-log", problems: func(f *Facts) (found []Problem) {
 	for i := range f.Brokers {
 		if b := &f.Brokers[i]; b.LostLogs > 0 {
 			found = append(found, lostLogs(b))

@@ -14,14 +14,14 @@ const MetadataConflict Kind = "metadata-conflict"
 const unlistedRemedy = "Once the broker is in sync, list them with `ringlog cluster logs list`, then adopt or drop them."
 
 var (
-	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, doc: "recovery.md#replaced-metadata", problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
-	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, doc: "recovery.md#replaced-metadata", problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
+	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#replaced-metadata", problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
+	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, doc: "operating/recovery.md#replaced-metadata", problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
 
-	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, doc: "recovery.md#what-recover-changes", cluster: split, fixes: splitFixes,
+	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#what-recover-changes", cluster: split, fixes: splitFixes,
 		remedy: "Stop and back up all nodes of the side that you give up, run `ringlog cluster recover --data-dir DATA_DIR --join` on each, and start them."}
-	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, doc: "troubleshooting.md#nodes", cluster: unregistered,
+	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, doc: "operating/troubleshooting.md#nodes", cluster: unregistered,
 		remedy: "Read in their logs what they wait for, or remove one that is gone for good with `ringlog cluster decommission ID`."}
-	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-cluster-that-was-founded-again", cluster: refounded, fixes: refoundedFixes,
+	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#a-cluster-that-was-founded-again", cluster: refounded, fixes: refoundedFixes,
 		remedy: "Check the voters' mounts, and with `ringlog topic list` whether this cluster has your data, then follow the runbook to keep one of the two."}
 )
 

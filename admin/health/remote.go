@@ -6,7 +6,7 @@ import (
 	"ringlog/internal/adminwire"
 )
 
-var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical, Unhealthy: true, doc: "tiering.md#unreadable-records", findings: func(b *Broker) (found []finding) {
+var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical, Unhealthy: true, doc: "operating/tiering.md#unreadable-records", findings: func(b *Broker) (found []finding) {
 	for _, f := range b.TierUnreadable {
 		cause, remedy := explainRemoteFault(f)
 		found = append(found, finding{fmt.Sprintf("cannot read offsets %d to %d of %s-%d from tiered storage%s", f.From, f.To-1, f.Topic, f.Partition, when(cause != "", ": %s", cause)), remedy, remoteFixes(f)})
@@ -17,14 +17,14 @@ var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical,
 // TierStoreUnchecked is a problem that every startup with a tiered store has briefly.
 const TierStoreUnchecked Kind = "tier-store-unchecked"
 
-var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#tiered-storage",
+var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true, doc: "operating/troubleshooting.md#tiered-storage",
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.TierUnchecked, "has not finished comparing its tiered store with the metadata since it started")
 	},
 	fixes:  always(lossless("", wait("the broker has compared them")), lossless("its log says that tiered storage is unavailable", manual("restore access to the store"))),
 	remedy: "Wait, and if this lasts check access to the store with `ringlog tier status`."}
 
-var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, Unhealthy: true, doc: "recovery.md#a-lost-cluster-id", findings: func(b *Broker) []finding {
+var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, Unhealthy: true, doc: "operating/recovery.md#a-lost-cluster-id", findings: func(b *Broker) []finding {
 	if b.TierNewIDFile == "" {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 
 func TestEveryKindLinksToTheManual(t *testing.T) {
 	for _, r := range Rules {
-		if r.doc == "" || strings.Contains(r.doc, "/") {
+		if r.doc == "" || strings.HasPrefix(r.doc, "internals/") {
 			t.Errorf("%s links to %q, which is not a page of the manual", r.Kind, r.doc)
 		}
 	}

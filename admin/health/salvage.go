@@ -9,24 +9,24 @@ import (
 
 // The rules about salvage. Their kinds contain "salvage", by which the console links them to its page.
 var (
-	recordsSalvaged = Rule{Kind: "records-salvaged", Severity: Critical, Unhealthy: true, doc: "salvage.md#runbook", fixes: salvagedFixes,
+	recordsSalvaged = Rule{Kind: "records-salvaged", Severity: Critical, Unhealthy: true, doc: "operating/salvage.md#runbook", fixes: salvagedFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage", b.SalvageCauses.Unresolved...)
 		},
 		remedy: "They may have been acknowledged, so append them to their partitions with `ringlog salvage replay --all --execute`."}
-	salvageHeld        = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, doc: "salvage.md#held-logs", findings: heldLogs}
-	salvageLost        = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, doc: "salvage.md#runbook", findings: lostSalvage}
-	salvageUnconfirmed = Rule{Kind: "salvage-unconfirmed", Severity: Warning, doc: "salvage.md#runbook",
+	salvageHeld        = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, doc: "operating/salvage.md#held-logs", findings: heldLogs}
+	salvageLost        = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, doc: "operating/salvage.md#runbook", findings: lostSalvage}
+	salvageUnconfirmed = Rule{Kind: "salvage-unconfirmed", Severity: Warning, doc: "operating/salvage.md#runbook",
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Unconfirmed, "keeps %d record(s) in %d salvaged range(s) whose replay is not confirmed")
 		},
 		remedy: "Confirm it with `ringlog salvage replay --all --execute` and any earlier --to, as a user who may drop them."}
-	salvageAccepted = Rule{Kind: "salvage-accepted", Severity: Warning, doc: "salvage.md#runbook",
+	salvageAccepted = Rule{Kind: "salvage-accepted", Severity: Warning, doc: "operating/salvage.md#runbook",
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Accepted, "keeps %d record(s) in %d salvaged range(s)", b.SalvageCauses.Accepted...)
 		},
 		remedy: "List them with `ringlog salvage list`, and replay those that you need before they are evicted."}
-	salvageEvicted = Rule{Kind: "salvage-evicted", Severity: Warning, doc: "salvage.md#runbook",
+	salvageEvicted = Rule{Kind: "salvage-evicted", Severity: Warning, doc: "operating/salvage.md#runbook",
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Evicted, "has evicted %d record(s) in %d salvaged range(s)", b.SalvageCauses.Evicted...)
 		},

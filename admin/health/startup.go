@@ -15,7 +15,7 @@ const StartupWaiting Kind = "startup-waiting"
 
 const discardLastCopies = "ringlog.discard.last.copies=true"
 
-var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, doc: "recovery.md#nodes-that-wait-at-startup", Gathered: true, problems: func(f *Facts) []Problem {
+var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#nodes-that-wait-at-startup", Gathered: true, problems: func(f *Facts) []Problem {
 	reports := slices.Clone(f.Waits)
 	for _, b := range f.Brokers {
 		if b.Waiting != nil {

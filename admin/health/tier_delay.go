@@ -2,7 +2,7 @@ package health
 
 import "time"
 
-var tierDelayRule = Rule{Kind: "tier-deletion-delayed", Severity: Warning, doc: "tiering.md#clones", fixes: heldFixes, cluster: tierDelayed,
+var tierDelayRule = Rule{Kind: "tier-deletion-delayed", Severity: Warning, doc: "operating/tiering.md#clones", fixes: heldFixes, cluster: tierDelayed,
 	remedy: "If this cluster is not a clone, preview their earlier deletion with `ringlog tier release`."}
 
 func tierDelayed(f *Facts) []string {

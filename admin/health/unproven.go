@@ -6,7 +6,7 @@ import (
 	"ringlog/internal/adminwire"
 )
 
-var filesKept = Rule{Kind: "batches-kept", Severity: Warning, doc: "recovery.md#kept-files",
+var filesKept = Rule{Kind: "batches-kept", Severity: Warning, doc: "operating/recovery.md#kept-files",
 	broker: func(_ *Facts, b *Broker) string {
 		if len(b.KeptFiles) == 0 {
 			return ""

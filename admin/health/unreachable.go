@@ -10,7 +10,7 @@ import (
 // unreachableNamedMax bounds the brokers whose reports a summary lists.
 const unreachableNamedMax = 10
 
-var unreachableRule = Rule{Kind: "brokers-unreachable", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-broker-is-cut-off", cluster: unreachableBrokers, fixes: unreachableFixes,
+var unreachableRule = Rule{Kind: "brokers-unreachable", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#a-broker-is-cut-off", cluster: unreachableBrokers, fixes: unreachableFixes,
 	remedy: "Unless a broker has just restarted and DNS has its old address, check the firewalls, routes, certificates and peer addresses between them, starting with `ringlog doctor` on their hosts."}
 
 func unreachableBrokers(f *Facts) []string {

@@ -29,7 +29,7 @@ const behindSeconds = 60
 
 // Verdict is the condition of a group.
 type Verdict struct {
-	Kind     health.Kind     `json:"kind" about:"stable name of the verdict; see troubleshooting.md"`
+	Kind     health.Kind     `json:"kind" about:"stable name of the verdict; see docs/operating/troubleshooting.md"`
 	Text     string          `json:"text" about:"the verdict in a few words"`
 	Severity health.Severity `json:"severity" about:"critical, warning, good or neutral"`
 	Summary  string          `json:"summary,omitempty" about:"what is the matter, as a predicate of the group"`

@@ -12,7 +12,7 @@ const (
 	largeClusterBrokers = 100
 	slowRefillBytes     = 50e12
 	manyBrokerReplicas  = 4000
-	brokerReplicasMax   = 100_000 // docs/limits.md
+	brokerReplicasMax   = 100_000 // docs/operating/limits.md
 )
 
 // belowMinimum is for readers of the JSON warnings. The text has the same in its answer.

@@ -7,7 +7,7 @@
 //
 // A partition's leader copies it, and keeps in meta.MirrorPartition what the log cannot hold. The decisions that
 // protect data are pure functions: copy.go for batches, verify.go for the source's history, audit.go for missed
-// tombstones, and cutover.go for a promotion. See docs/mirroring.md.
+// tombstones, and cutover.go for a promotion. See docs/operating/mirroring.md.
 //
 // This package is implementation, and can change in any release.
 package mirror

@@ -11,7 +11,7 @@ import (
 	"ringlog/meta"
 )
 
-// This file decides who may change a store. docs/format/remote.md describes the protocol, and owner.go runs it.
+// This file decides who may change a store. docs/internals/format/remote.md describes the protocol, and owner.go runs it.
 //
 // A remote.log.manager.task.interval.ms below the default shortens the pauses after a restart, down to a tenth.
 

@@ -13,7 +13,7 @@ import (
 	"ringlog/meta"
 )
 
-// The stored format is described in docs/format/remote.md. The structs below are stored field by field.
+// The stored format is described in docs/internals/format/remote.md. The structs below are stored field by field.
 const (
 	frameMagic    = "RLrm"
 	formatVersion = 1

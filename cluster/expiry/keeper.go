@@ -48,7 +48,7 @@ type Round struct {
 	Held []int32
 }
 
-// Record is what a node stores for its next run. docs/format/expiry.md describes it.
+// Record is what a node stores for its next run. docs/internals/format/expiry.md describes it.
 type Record struct {
 	// Millis is the last time that the node trusted, or 0.
 	Millis int64 `json:"millis"`

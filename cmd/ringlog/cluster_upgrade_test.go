@@ -247,7 +247,7 @@ func TestFeatureTableOfTheManual(t *testing.T) {
 		use := map[bool]string{true: "on demand", false: "when finalized"}[f.OnDemand()]
 		want += fmt.Sprintf("| `%s` | %d | %s | %s |\n", f, f.Level(), use, f.Description())
 	}
-	if page, err := os.ReadFile("../../docs/upgrade.md"); err != nil || !strings.Contains(string(page), want+"\n") {
-		t.Errorf("docs/upgrade.md must have this table (%v):\n%s", err, want)
+	if page, err := os.ReadFile("../../docs/operating/upgrade.md"); err != nil || !strings.Contains(string(page), want+"\n") {
+		t.Errorf("docs/operating/upgrade.md must have this table (%v):\n%s", err, want)
 	}
 }

@@ -34,7 +34,7 @@ func TestConsumeSearch(t *testing.T) {
 
 	t.Run("manual", func(t *testing.T) {
 		t.Parallel()
-		page, err := os.ReadFile("../../docs/search.md")
+		page, err := os.ReadFile("../../docs/applications/search.md")
 		commands := regexp.MustCompile("(?m)^\\$ ringlog (.*)\n([^$`]*)").FindAllStringSubmatch(string(page), -1)
 		filters := regexp.MustCompile("(?m)^\\| `(.*)` \\| ([abc ]+)\\|$").FindAllStringSubmatch(string(page), -1)
 		if len(commands) == 0 || len(filters) == 0 {

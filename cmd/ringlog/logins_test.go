@@ -14,7 +14,7 @@ import (
 
 // securityGuideBlock returns the first block of code in the security guide that contains text.
 func securityGuideBlock(t *testing.T, text string) string {
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/guide/security.md")
 	for _, block := range fencedCode.FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[2], text) {
 			return block[2]

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-const manualPath = "../../docs/cli.md"
+const manualPath = "../../docs/reference/cli.md"
 
 // documented visits every command that people see.
 func documented(visit func(*cobra.Command)) {
@@ -87,7 +87,7 @@ func TestExamplesAreUnderstood(t *testing.T) {
 	})
 }
 
-// TestTheManualIsMadeOfflineFromTheCommands compares docs/cli.md with what the commands say, and makes
+// TestTheManualIsMadeOfflineFromTheCommands compares docs/reference/cli.md with what the commands say, and makes
 // it anew with -rewrite.
 func TestTheManualIsMadeOfflineFromTheCommands(t *testing.T) {
 	made := manual()
@@ -96,7 +96,7 @@ func TestTheManualIsMadeOfflineFromTheCommands(t *testing.T) {
 		return
 	}
 	if flag.Lookup("rewrite").Value.String() != "true" {
-		t.Fatalf("docs/cli.md is not what the commands say: go test ./cmd/ringlog -run Offline -rewrite")
+		t.Fatalf("docs/reference/cli.md is not what the commands say: go test ./cmd/ringlog -run Offline -rewrite")
 	}
 	if err := os.WriteFile(manualPath, []byte(made), 0o644); err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func flagUsage(f *pflag.Flag) string {
 	return flags.FlagUsages()
 }
 
-// usages prints the set. A flag for a broker setting only names it, because docs/configuration.md describes it.
+// usages prints the set. A flag for a broker setting only names it, because docs/reference/configuration.md describes it.
 func (s sharedFlags) usages() string {
 	var serve serveFlags
 	var scratch cobra.Command

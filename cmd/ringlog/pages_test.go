@@ -120,7 +120,7 @@ func checkPageCommands(pool *commandPool, page string) (results []error) {
 func TestPagesUseRealCommandsAndFlags(t *testing.T) {
 	t.Parallel()
 	paths, checked := []string{"../../README.md", "../../BENCHMARKS.md"}, 0
-	for _, pattern := range []string{"docs/*.md", "docs/internals/*.md", "examples/*.md", "examples/*/*.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "examples/*.md", "examples/*/*.md"} {
 		found, _ := filepath.Glob("../../" + pattern)
 		paths = append(paths, found...)
 	}

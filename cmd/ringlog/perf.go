@@ -22,7 +22,7 @@ func newPerf(app *application) *cobra.Command {
 		Short: "Benchmark brokers, the storage engine and the disk",
 		Long: `Benchmark a broker or cluster (run, produce, consume, beside), a minimal baseline server (bare), the
 storage engine without the network (commit), the disk (device), or the effect of more shards (scale).
-Start with perf run, on an otherwise idle machine. docs/benchmarking.md describes the method.
+Start with perf run, on an otherwise idle machine. docs/guide/benchmarking.md describes the method.
 
 With --json, reports include the parameters, machine, kernel, commit and CPU use.`,
 		Example: `  ringlog perf run bulk --html report.html

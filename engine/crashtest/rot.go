@@ -118,7 +118,7 @@ func (l *life) fillRing() error {
 }
 
 // excuse says which logs may lose something in silence when a bit flips at offset of
-// a ring, and from where on. It is what assumption 4 of docs/durability.md comes to:
+// a ring, and from where on. It is what assumption 4 of docs/applications/durability.md comes to:
 //
 //   - A frame that some other frame or the checkpoint calls flushed has a witness.
 //     Whatever happens to it is noticed: nothing is excused.

@@ -18,7 +18,7 @@
 // The table lies behind the batches because it is known last; batches are copied
 // once, to where they stay. Three layers of checksums say what a damaged byte costs:
 // in the header or the table the frame, in the batches one entry, in the padding
-// nothing. docs/format/journal.md has every field.
+// nothing. docs/internals/format/journal.md has every field.
 //
 // This package is implementation, and can change in any release.
 package journal

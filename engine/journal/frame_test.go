@@ -164,7 +164,7 @@ func TestBoundsAreNeverRaised(t *testing.T) {
 	}
 }
 
-// docs/format/journal.md: the bytes of a small frame. What breaks this test
+// docs/internals/format/journal.md: the bytes of a small frame. What breaks this test
 // needs a new format version.
 func TestLayout(t *testing.T) {
 	h := Header{Store: store, Run: 2, Sequence: 0x0102, Flushed: 0xff, From: 0xf0, Metadata: 7}

@@ -20,7 +20,7 @@ func isCorrupt(err error) bool {
 }
 
 // Scenario 10: each bit of a frame is flipped, and each costs what it must and
-// nothing else (docs/format/journal.md has the table).
+// nothing else (docs/internals/format/journal.md has the table).
 func TestEveryFlippedBitCostsWhatItMust(t *testing.T) {
 	h, entries := usual()
 	var b Builder

@@ -14,7 +14,7 @@ import (
 )
 
 // A log that has seen transactions writes snapshot version 2: a header, rows of five int64, and then a whole snapshot
-// of version 1. See docs/format/transactions.md.
+// of version 1. See docs/internals/format/transactions.md.
 const (
 	txnSnapshotPrefix = snapshotMagic + "\x02\x00\x00\x00"
 	txnRowBytes       = 5 * 8

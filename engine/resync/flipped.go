@@ -7,7 +7,7 @@ import (
 	"ringlog/record"
 )
 
-// Where the fields of a batch lie that its checksum does not cover, and what it covers (docs/format/record-batch.md).
+// Where the fields of a batch lie that its checksum does not cover, and what it covers (docs/internals/format/record-batch.md).
 const (
 	lengthAt  = 8
 	magicAt   = 16

@@ -13,7 +13,7 @@ import (
 
 // unproven looks for the place where the log goes on behind everything that is known to be durable. A torn end is to be expected there,
 // and whole batches behind it prove nothing: writes overtake each other. But what was torn has a sector that was never written, and in
-// space that was never used that reads as zeros (assumptions 2 and 3 of docs/durability.md). A batch without one was written whole, so
+// space that was never used that reads as zeros (assumptions 2 and 3 of docs/applications/durability.md). A batch without one was written whole, so
 // it and those behind it may have been acknowledged: it is damage, if whole batches follow.
 //
 // In a reused file a sector that was not written has older bytes and looks like damage. Where the file may be one the log ends, as it does at a

@@ -33,7 +33,7 @@
 //	  4 B      2 B       2 B    4 B        4 B        length    to a multiple of 4096
 //
 // Numbers are little-endian. The CRC covers the bytes 0 to 12 and the body. The
-// bodies are drawn at [Manifest], [Checkpoint], [Index] and [Snapshot], and in docs/format.
+// bodies are drawn at [Manifest], [Checkpoint], [Index] and [Snapshot], and in docs/internals/format.
 //
 // This package is implementation, and can change in any release.
 package segment

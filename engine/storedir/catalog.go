@@ -1,5 +1,5 @@
 // Package storedir owns the directory of package engine/store: which entries it has, and the catalog that names its logs.
-// Brokers and dump use it to recognize such a directory. docs/format/store.md describes the format.
+// Brokers and dump use it to recognize such a directory. docs/internals/format/store.md describes the format.
 //
 // This package is implementation, and can change in any release.
 package storedir

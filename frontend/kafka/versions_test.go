@@ -360,11 +360,11 @@ func TestUnknownKeysAndVersionsCloseTheConnection(t *testing.T) {
 	}
 }
 
-var rewritePage = flag.Bool("rewrite-page", false, "regenerate the API table of docs/kafka.md")
+var rewritePage = flag.Bool("rewrite-page", false, "regenerate the API table of docs/applications/kafka.md")
 
-// The API table of docs/kafka.md is generated from the registry. Its last column is edited in the page and preserved.
+// The API table of docs/applications/kafka.md is generated from the registry. Its last column is edited in the page and preserved.
 func TestTheDocumentationListsWhatIsServed(t *testing.T) {
-	const path, header = "../../docs/kafka.md", "| Key | API | Versions | Differs from Kafka |\n|---|---|---|---|\n"
+	const path, header = "../../docs/applications/kafka.md", "| Key | API | Versions | Differs from Kafka |\n|---|---|---|---|\n"
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -395,7 +395,7 @@ func TestTheDocumentationListsWhatIsServed(t *testing.T) {
 		return
 	}
 	if !*rewritePage {
-		t.Fatal("the API table of docs/kafka.md is out of date: run make docs")
+		t.Fatal("the API table of docs/applications/kafka.md is out of date: run make docs")
 	}
 	if err := os.WriteFile(path, []byte(page), 0o644); err != nil {
 		t.Fatal(err)

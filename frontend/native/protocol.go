@@ -1,4 +1,4 @@
-// Package native serves Ringlog's own protocol, specified in docs/format/native.md.
+// Package native serves Ringlog's own protocol, specified in docs/internals/format/native.md.
 //
 // Produce requests are decoded in place and answered from the shard's thread. A subscription keeps one
 // fetch open and pushes what it returns. All other requests run on goroutines, under request memory admission.

@@ -8,7 +8,7 @@ import (
 	"ringlog/record"
 )
 
-// checksums are the identities of a record that docs/format/share.md defines. Letters store them, so they must not change.
+// checksums are the identities of a record that docs/internals/format/share.md defines. Letters store them, so they must not change.
 type checksums struct {
 	timestamp, whole uint32
 	// copied is share.CopyChecksum.

@@ -30,7 +30,7 @@ const (
 // DeadPage is the stored form of some dead jobs. In a list of changes, a page without Data was removed.
 type DeadPage struct {
 	ID int64 `json:"id"`
-	// Data is never modified. Its layout is in docs/format/share.md.
+	// Data is never modified. Its layout is in docs/internals/format/share.md.
 	Data []byte `json:"data,omitempty"`
 }
 

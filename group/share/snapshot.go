@@ -8,7 +8,7 @@ import (
 	"ringlog/internal/base/planted"
 )
 
-// The layout of a snapshot is in docs/format/share.md.
+// The layout of a snapshot is in docs/internals/format/share.md.
 const (
 	snapshotVersion = 1
 

@@ -10,7 +10,7 @@ import (
 	"ringlog/group/coord"
 )
 
-// Records are Kafka's TransactionLogKey 0 and TransactionLogValue 1, with one more tagged field; see docs/format/transactions.md.
+// Records are Kafka's TransactionLogKey 0 and TransactionLogValue 1, with one more tagged field; see docs/internals/format/transactions.md.
 const (
 	valueVersion = 1
 	tagExtension = 10_000

@@ -1,5 +1,5 @@
 // Package nativewire encodes and decodes the native protocol for both the broker and the client.
-// The format is specified in docs/format/native.md.
+// The format is specified in docs/internals/format/native.md.
 package nativewire
 
 import (

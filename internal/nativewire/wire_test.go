@@ -38,7 +38,7 @@ var vectors = []Message{
 func blank(m Message) Message { return reflect.New(reflect.TypeOf(m).Elem()).Interface().(Message) }
 
 func TestVectorsMatchTheSpecification(t *testing.T) {
-	page, err := os.ReadFile("../../docs/format/native.md")
+	page, err := os.ReadFile("../../docs/internals/format/native.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"ringlog/record"
 )
 
-// Workload describes the traffic of a run. docs/performance.md documents each key.
+// Workload describes the traffic of a run. docs/operating/performance.md documents each key.
 type Workload struct {
 	Name        string   `toml:"name" json:"name"`
 	Description string   `toml:"description" json:"description,omitempty"`

@@ -3,7 +3,7 @@
 // An entry is a directory next to the logs of one disk, with a header and files of record batches. It is filled under
 // a temporary name, and one rename publishes it; the caller removes the records from the log only after that. A [Store]
 // lists the entries of one broker in memory and bounds them in size and age. All I/O runs on the caller's goroutine,
-// never on a shard. See docs/format/salvage.md.
+// never on a shard. See docs/internals/format/salvage.md.
 //
 // This package is implementation, and can change in any release.
 package salvage

@@ -16,7 +16,7 @@ import (
 	"ringlog/test/kit/ringlogtest"
 )
 
-// KIP-226, and what docs/kafka.md says of it: configurations of a topic change under load, and each change holds when it
+// KIP-226, and what docs/applications/kafka.md says of it: configurations of a topic change under load, and each change holds when it
 // is answered. Nothing that was acknowledged is lost, doubled or out of order but by retention, and nothing is refused but what
 // max.message.bytes refuses.
 func TestConfigurationsChangeUnderLoad(t *testing.T) {

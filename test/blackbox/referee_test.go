@@ -35,7 +35,7 @@ type referee struct {
 	*connection
 	responses map[string]string
 	order     []string
-	// differences has Ringlog's response where docs/kafka.md gives a reason to differ.
+	// differences has Ringlog's response where docs/applications/kafka.md gives a reason to differ.
 	differences map[string]string
 }
 

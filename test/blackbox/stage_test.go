@@ -347,7 +347,7 @@ func sequenced(id int64, epoch int16, sequence int32) record.BuilderOptions {
 	return record.BuilderOptions{Idempotent: true, ProducerID: id, ProducerEpoch: epoch, BaseSequence: sequence}
 }
 
-// Where fields of a batch lie (docs/format/record-batch.md).
+// Where fields of a batch lie (docs/internals/format/record-batch.md).
 const (
 	lengthAt     = 8
 	checksumAt   = 17

@@ -1,6 +1,6 @@
 package charttest
 
-// These scenarios run the commands of docs/kubernetes.md as they are printed there.
+// These scenarios run the commands of docs/operating/kubernetes.md as they are printed there.
 
 import (
 	"errors"
@@ -39,14 +39,14 @@ var code = regexp.MustCompile("(?m)```[^`]+```|(?:^    .*\n)+|`[^`\n]+`")
 // snippet returns the first code below a heading that contains the text.
 func (r reader) snippet(heading, text string) string {
 	r.t.Helper()
-	_, section, _ := strings.Cut(read(r.t, root+"docs/kubernetes.md"), "# "+heading+"\n")
+	_, section, _ := strings.Cut(read(r.t, root+"docs/operating/kubernetes.md"), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	for _, snippet := range code.FindAllString(section, -1) {
 		if strings.Contains(snippet, text) {
 			return strings.Trim(strings.TrimPrefix(snippet, "```yaml"), "`")
 		}
 	}
-	r.t.Fatalf("section %q of docs/kubernetes.md has no code with %q", heading, text)
+	r.t.Fatalf("section %q of docs/operating/kubernetes.md has no code with %q", heading, text)
 	return ""
 }
 

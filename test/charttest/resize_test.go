@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// testResize follows the table of changes in docs/kubernetes.md. One set of records must survive them all.
+// testResize follows the table of changes in docs/operating/kubernetes.md. One set of records must survive them all.
 func testResize(plain namespace) {
 	n := plain.withSecrets()
 	n.deploy("--set=broker.replicaCount=1,removeSecurity.sasl=1")

@@ -30,7 +30,7 @@ func TestEveryClientLeavesACutOffBroker(t *testing.T) {
 			switch c.name {
 			case "kafka-go": // its groups use only the first bootstrap broker that accepts a connection
 				bootstrap = strings.Join(append(slices.Clone(others), cluster.Brokers()[0]), ",")
-			case "sarama", "confluent-kafka": // the first gives up after three retries, and the second can hang; see docs/clients.md
+			case "sarama", "confluent-kafka": // the first gives up after three retries, and the second can hang; see docs/applications/clients.md
 				producer = clients[slices.IndexFunc(clients, func(c client) bool { return c.name == "kafka-go" })]
 			}
 			admin := kadm.NewClient(committedReader(t, "none", cluster.Brokers()...))

@@ -20,5 +20,5 @@
 //
 // The clients are installed by `make clients`, which then runs this package. Without them
 // its tests are skipped: nobody should need Java, Python and Node to test a program in Go.
-// docs/clients.md says what was seen.
+// docs/applications/clients.md says what was seen.
 package clienttest

@@ -236,12 +236,12 @@ func TestKafkasToolsUnregisterAController(t *testing.T) {
 	s.must(cluster.Start(t.Context()))
 	s.must(cluster.AwaitInSync(t.Context()))
 	connection, id := " --bootstrap-server "+cluster.Nodes[0].Kafka, fmt.Sprint(cluster.Controllers[2].ID)
-	page, err := os.ReadFile("../../docs/controllers.md")
+	page, err := os.ReadFile("../../docs/operating/controllers.md")
 	s.must(err)
 	_, arguments, _ := strings.Cut(string(page), "```sh\nkafka-metadata-quorum.sh")
 	arguments, _, _ = strings.Cut(arguments, "\n```")
 	if !strings.Contains(arguments, "c1:9093") || strings.Contains(arguments, "\n") {
-		t.Fatalf("docs/controllers.md: want one command for c1:9093, got %q", arguments)
+		t.Fatalf("docs/operating/controllers.md: want one command for c1:9093, got %q", arguments)
 	}
 	s.expect(0, "MetadataQuorumCommand"+strings.ReplaceAll(arguments, "c1:9093", cluster.Controllers[0].Peer), "CurrentVoters")
 	unregister := "ClusterTool unregister-controller" + connection + " --id "

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestCutWithJournal and its twin check the contract of docs/durability.md against power cuts, on the kernel's own
+// TestCutWithJournal and its twin check the contract of docs/applications/durability.md against power cuts, on the kernel's own
 // file systems. Scenarios 1, 3, 4, 5, 7, 9, 11, 16, 17 and 35 of test/README.md.
 func TestCutWithJournal(t *testing.T) { testCuts(t, 1<<20) }
 

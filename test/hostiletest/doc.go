@@ -5,7 +5,7 @@
 // lose a record, and the broker must not grow past its budgets or fall over.
 //
 // Everything is in its test files. TestStorm is the whole at once, the others one kind each
-// (docs/limits.md describes the limits that they test):
+// (docs/operating/limits.md describes the limits that they test):
 //
 //	go test ./test/hostiletest -run TestStorm -v -args -frames=20000 -half-open=10000 -seed=7
 //

@@ -75,7 +75,7 @@ func slowWriters(t *testing.T, b target) {
 }
 
 // slowReaders: everybody asks for megabytes, again and again, and reads nothing. A reply holds memory
-// only while it is written (docs/architecture.md).
+// only while it is written (docs/internals/architecture.md).
 func slowReaders(t *testing.T, b target) {
 	writer := mustDial(t, b.Address, 1)
 	for range 16 {

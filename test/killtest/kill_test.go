@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestKillOnTheRing and its twin prove the durability contract against SIGKILL
-// (docs/durability.md): no acknowledged record is lost, moved, changed, doubled
+// (docs/applications/durability.md): no acknowledged record is lost, moved, changed, doubled
 // or reordered, and nothing is taken back that a consumer was shown.
 func TestKillOnTheRing(t *testing.T) {
 	t.Parallel()

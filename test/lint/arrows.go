@@ -179,7 +179,7 @@ func checkArrows(t *Tree) (findings []Finding) {
 		if !known {
 			findings = append(findings, Finding{Path: f.Path, Line: t.line(f.Syntax.Name.Pos()),
 				Breach: fmt.Sprintf("package %s has no place in the house", f.Package),
-				Remedy: "add its row to arrows in test/lint/arrows.go and to docs/architecture.md, or move it"})
+				Remedy: "add its row to arrows in test/lint/arrows.go and to docs/internals/architecture.md, or move it"})
 			continue
 		}
 		for _, spec := range f.Syntax.Imports {

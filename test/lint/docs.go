@@ -11,7 +11,7 @@ import (
 
 const (
 	enginePage       = "docs/internals/engine.md"
-	dependenciesPage = "docs/dependencies.md"
+	dependenciesPage = "docs/internals/dependencies.md"
 	scenariosPage    = "test/README.md"
 	blackBoxPage     = "test/blackbox/README.md"
 )
@@ -86,7 +86,7 @@ func requirements(goMod *File) (direct []requirement) {
 	return direct
 }
 
-// checkDependencies holds docs/dependencies.md against go.mod: every module we
+// checkDependencies holds docs/internals/dependencies.md against go.mod: every module we
 // chose has its row, with the version in use.
 func checkDependencies(t *Tree) (findings []Finding) {
 	goMod, page := t.file("go.mod"), t.file(dependenciesPage)

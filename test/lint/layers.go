@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// layers are the top-level folders, from the top. docs/architecture.md has the same table.
+// layers are the top-level folders, from the top. docs/internals/architecture.md has the same table.
 var layers = [][]string{
 	{"cmd", "tools", "examples"},
 	{"test"},
@@ -40,7 +40,7 @@ func checkLayers(t *Tree) (findings []Finding) {
 		folder, index := layerOf(f.Package)
 		if index < 0 {
 			findings = append(findings, Finding{Path: f.Path, Line: t.line(f.Syntax.Name.Pos()),
-				Breach: fmt.Sprintf("folder %s is not a layer", folder), Remedy: "move the package into one of the layers of docs/architecture.md"})
+				Breach: fmt.Sprintf("folder %s is not a layer", folder), Remedy: "move the package into one of the layers of docs/internals/architecture.md"})
 			continue
 		}
 		for _, spec := range f.Syntax.Imports {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	logsPage = "docs/logs.md"
+	logsPage = "docs/reference/logs.md"
 	// logMessages is the heading above the list that is made from the source.
 	logMessages = "## Messages\n"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestLogMessagesAreListed makes the list of docs/logs.md anew with -rewrite, as golden files are.
+// TestLogMessagesAreListed makes the list of docs/reference/logs.md anew with -rewrite, as golden files are.
 func TestLogMessagesAreListed(t *testing.T) {
 	root, tree := moduleRoot(t), moduleTree(t)
 	page := tree.file(logsPage)

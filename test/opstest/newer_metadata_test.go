@@ -37,7 +37,7 @@ func (s *site) awaitConflict(nodes ...*devcluster.Node) (commands []string) {
 		s.t.Fatalf("status: %v\n%s", err, output)
 	}
 	plain, _ := s.exec(s.argv("cluster status"))
-	if s.t.Log(plain); strings.Count(plain, "See docs/recovery.md#newer-metadata") > 1 {
+	if s.t.Log(plain); strings.Count(plain, "See docs/operating/recovery.md#newer-metadata") > 1 {
 		s.t.Error("the conflicts are not grouped")
 	}
 	for _, match := range regexp.MustCompile("`ringlog ([^`]*)`").FindAllStringSubmatch(output, -1) {

@@ -22,13 +22,22 @@ var (
 	pathOrAddress = regexp.MustCompile(`[ ,=]\.*/\w|///|:\d{4}`)
 )
 
+// readPage returns the page of the manual that has the given file name.
+func readPage(t testing.TB, name string) string {
+	for _, folder := range []string{"guide", "applications", "operating"} {
+		if text, err := os.ReadFile(filepath.Join("../../docs", folder, name)); err == nil {
+			return string(text)
+		}
+	}
+	t.Fatalf("the manual has no page %s", name)
+	return ""
+}
+
 // readBlocks returns the commands of each block of a page. A block is named "page.md#heading", and later ones under
 // the same heading have "/2" and so on appended.
 func readBlocks(t testing.TB, page string) map[string][]string {
-	text, err := os.ReadFile("../../docs/" + page)
-	must(t, err)
 	blocks, section := map[string][]string{}, page
-	for _, match := range headingOrBlock.FindAllStringSubmatch(string(text), -1) {
+	for _, match := range headingOrBlock.FindAllStringSubmatch(readPage(t, page), -1) {
 		if match[1] != "" {
 			section = page + "#" + strings.NewReplacer(" ", "-", ",", "").Replace(strings.ToLower(match[1]))
 		} else if !slices.Contains([]string{"go", "json", "properties", "text"}, match[2]) {

@@ -22,7 +22,7 @@ var tutorialStep = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:```text\n(.*?)```
 // TestTutorial runs the page's commands in one shell, on free ports, and looks for each line of output that it shows.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/tutorial.md")
+	page, err := os.ReadFile("../../docs/guide/tutorial.md")
 	must(t, err)
 	const separator, pageBasePort = "--- next step\n", 9092
 	steps, script := tutorialStep.FindAllStringSubmatch(string(page), -1), "set -eo pipefail\n"

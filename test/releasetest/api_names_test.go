@@ -25,8 +25,9 @@ const apiNamesBaseline = "api-names.txt"
 var libraryPackages = []string{"client", "engine/store", "extension", "server", "server/servertest"}
 
 var (
-	manualFiles = []string{"README.md", "docs/*.md"}
-	// sourcePages describe the implementation, and promise nothing.
+	// manualFiles leaves out the internals, which promise nothing.
+	manualFiles = []string{"README.md", "docs/*.md", "docs/guide/*.md", "docs/applications/*.md", "docs/operating/*.md", "docs/reference/*.md"}
+	// sourcePages are the internals that a flat manual has among its other pages.
 	sourcePages  = []string{"architecture.md", "dependencies.md"}
 	exampleFiles = []string{"examples/*/*.go", "examples/internal/*/*.go", "client/example_test.go", "engine/store/example_test.go"}
 
@@ -34,11 +35,24 @@ var (
 	namePattern = regexp.MustCompile(`\b(?:[a-z]+\.)?([A-Z]\w*)`)
 )
 
+// hasFlatManual reports whether a tree has all pages directly in docs, as releases up to 0.9.0 do.
+func hasFlatManual(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "docs/guide"))
+	return err != nil
+}
+
+func manualPatterns(dir string) []string {
+	if hasFlatManual(dir) {
+		return []string{"README.md", "docs/*.md"}
+	}
+	return manualFiles
+}
+
 // shownWords returns the exported identifiers in a tree's examples and in the Go code of its manual, both with and
 // without their qualifiers.
 func shownWords(t *testing.T, dir string) map[string]bool {
 	code := readAll(t, dir, exampleFiles)
-	for _, page := range readAll(t, dir, manualFiles) {
+	for _, page := range readAll(t, dir, manualPatterns(dir)) {
 		for _, span := range codePattern.FindAllString(page, -1) {
 			if strings.HasPrefix(span, "```go") || !strings.HasPrefix(span, "```") {
 				code = append(code, span)

@@ -107,7 +107,7 @@ func (in operator) recordBackOff() []string {
 	return []string{dueNote + due.Format(time.RFC3339Nano)}
 }
 
-// storedDue decodes the queue's newest snapshot, as docs/format/share.md describes it, and returns when its back-off
+// storedDue decodes the queue's newest snapshot, as docs/internals/format/share.md describes it, and returns when its back-off
 // ends. Unlike the broker's behavior, that can be checked at any date.
 func (in operator) storedDue() time.Time {
 	const keyPrefix, fixedBytes = "\x27\x14\x00\x06mailer", 2 + 8 + 8 + 4 + 8 + 4

@@ -112,7 +112,11 @@ func recordNames(t *testing.T, file string, present nameSource) {
 
 // documentedMetrics covers metrics that only rare states export. A test of package server generates the page.
 func documentedMetrics(t *testing.T) (names []string) {
-	page, err := os.ReadFile(filepath.Join(sourceDir(t), "docs/metrics.md"))
+	dir, path := sourceDir(t), "docs/reference/metrics.md"
+	if hasFlatManual(dir) {
+		path = "docs/metrics.md"
+	}
+	page, err := os.ReadFile(filepath.Join(dir, path))
 	must(t, err)
 	for _, row := range metricRowPattern.FindAllStringSubmatch(string(page), -1) {
 		names = append(names, "documented "+row[1]+" "+row[2])
@@ -123,16 +127,16 @@ func documentedMetrics(t *testing.T) (names []string) {
 	return names
 }
 
-// sharedFlagsPattern matches a command's link to a set of flags that docs/cli.md prints once.
+// sharedFlagsPattern matches a command's link to a set of flags that docs/reference/cli.md prints once.
 var sharedFlagsPattern = regexp.MustCompile(`\[(\w+)\]\(#\w+-flags\)`)
 
-// documentedFlags returns, by top-level command, the flags that docs/cli.md lists for it and its subcommands. The quick
+// documentedFlags returns, by top-level command, the flags that docs/reference/cli.md lists for it and its subcommands. The quick
 // tier reads them there instead of launching the binary for each command; a test of cmd/ringlog generates the page.
 func documentedFlags(t *testing.T) map[string][]string {
 	if testenv.Soak() || *record != "" {
 		return nil
 	}
-	page, err := os.ReadFile(filepath.Join(moduleRoot, "docs/cli.md"))
+	page, err := os.ReadFile(filepath.Join(moduleRoot, "docs/reference/cli.md"))
 	must(t, err)
 	const inherited = "  -h, --help\n      --json\n" // the page does not repeat them
 	flags := map[string][]string{}

@@ -78,7 +78,7 @@ func (w *world) awaitSync() {
 	}
 }
 
-// needsOperator ends a run without failing it: rule 5 of docs/fault-model.md promises detection, not recovery.
+// needsOperator ends a run without failing it: rule 5 of docs/operating/fault-model.md promises detection, not recovery.
 const needsOperator invariant = "unattended recovery"
 
 func (w *world) failed() bool { return w.violated != "" && w.violated != needsOperator }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A routine history has only the events that docs/fault-model.md promises to survive without an operator. This file has
+// A routine history has only the events that docs/operating/fault-model.md promises to survive without an operator. This file has
 // its grammar, routine_events.go the steps that only it uses, and routine_oracle.go its additional checks.
 
 // routineEventsMax is below eventsMax, because routine events expand to more steps.

@@ -17,7 +17,7 @@ const (
 	inRemoteStore
 )
 
-// exception is a row of the table of warnings and holds in docs/fault-model.md.
+// exception is a row of the table of warnings and holds in docs/operating/fault-model.md.
 type exception struct {
 	after func(*run) bool // whether a history has the events that the row names
 	holds place           // where deleted records may remain while status shows the warning

@@ -16,7 +16,7 @@ import (
 )
 
 func TestExceptionsMatchTheFaultModel(t *testing.T) {
-	page, err := os.ReadFile("../../docs/fault-model.md")
+	page, err := os.ReadFile("../../docs/operating/fault-model.md")
 	if err != nil {
 		t.Fatal(err)
 	}

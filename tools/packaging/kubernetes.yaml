@@ -1,4 +1,4 @@
-# Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
+# Three brokers for Kubernetes 1.28 or later; see docs/operating/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./test/charttest -run Generated -rewrite

@@ -1,5 +1,5 @@
 // Package limits counts how often the bounds that have no metric of their own take effect. Each has a row in
-// docs/limits.md. It also judges how full tables are; see Table.
+// docs/operating/limits.md. It also judges how full tables are; see Table.
 //
 // The counters belong to the process, as some of the bounds do. Only metrics and tests read them, so a pure package
 // that counts stays deterministic.

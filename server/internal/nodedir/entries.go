@@ -7,8 +7,8 @@
 //   - dir.go has Dir, a directory that this process has locked. Its writes fail once it is unmounted or replaced.
 //   - files.go has the durable writes. Commands and metadata moves also use them on directories without a Dir.
 //
-// The content of each file belongs to its reader in package server, and is described in docs/format/metadata.md and
-// docs/format/disks.md.
+// The content of each file belongs to its reader in package server, and is described in docs/internals/format/metadata.md and
+// docs/internals/format/disks.md.
 package nodedir
 
 import (

@@ -56,7 +56,7 @@ func TestRulesOfEachEntry(t *testing.T) {
 
 // The page has a row for each entry, except unfinished writes and what outsiders leave.
 func TestFormatPageListsTheEntries(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/format/directory.md")
+	page, err := os.ReadFile("../../../docs/internals/format/directory.md")
 	must(t, err)
 	places := map[place]string{inMetadata: "Metadata", onDisks: "Disks", everywhere: "All"}
 	writers := map[writer]string{byNode: "Node", byCommand: "Command", byOldNode: "0.4.0"}

@@ -1,4 +1,4 @@
-# See docs/kubernetes.md. Names cannot change after the installation.
+# See docs/operating/kubernetes.md. Names cannot change after the installation.
 nameOverride: ""
 fullnameOverride: ""
 commonLabels: {}
@@ -158,7 +158,7 @@ livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 readinessProbe: {initialDelaySeconds: 60, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
 
 serviceAccountName: ""
-# The Pod Security level "restricted" also needs seccompProfile. {type: RuntimeDefault} usually disables io_uring; see docs/install.md.
+# The Pod Security level "restricted" also needs seccompProfile. {type: RuntimeDefault} usually disables io_uring; see docs/guide/install.md.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

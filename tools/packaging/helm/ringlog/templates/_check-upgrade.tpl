@@ -72,7 +72,7 @@ lookup finds nothing in `helm template`.
   {{- $sizes := list $claim.resources.requests.storage (dig "annotations" "ringlog/volume-size" "" .metadata) -}}
   {{- $wanted := $pool.persistence -}}
   {{- if not (and (has $wanted.size $sizes) (eq (get $claim "storageClassName") (trimPrefix "-" $wanted.storageClass)) (eq (len .spec.volumeClaimTemplates) (int ($wanted.disks | default 1)))) -}}
-    {{- fail (printf "%s.persistence differs from the StatefulSet, whose volumes are immutable. If you intend that, first run `kubectl -n %s delete statefulset %s --cascade=orphan`, which keeps the pods. docs/kubernetes.md has the further steps" $pool.role $.Release.Namespace $pool.name) -}}
+    {{- fail (printf "%s.persistence differs from the StatefulSet, whose volumes are immutable. If you intend that, first run `kubectl -n %s delete statefulset %s --cascade=orphan`, which keeps the pods. docs/operating/kubernetes.md has the further steps" $pool.role $.Release.Namespace $pool.name) -}}
   {{- end -}}
 {{- end }}{{ end -}}
 
