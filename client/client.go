@@ -26,7 +26,6 @@ import (
 )
 
 const (
-	retryBackoff     = 50 * time.Millisecond
 	clientIDBytesMax = 1024
 	closeGrace       = 5 * time.Second
 )
@@ -44,7 +43,8 @@ type Config struct {
 	ReadUncommitted bool
 	// ReadCommitted states the default. It cannot be combined with ReadUncommitted.
 	ReadCommitted bool
-	// BrokerTimeout is how long a broker may stay silent before its connection is replaced. Default 10 s.
+	// BrokerTimeout is how long a broker may stay silent before its connection is replaced. A slow connection whose
+	// bytes still move is not silent. Default 10 s.
 	BrokerTimeout time.Duration
 	// DialContext opens connections. The default is that of net.Dialer.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
@@ -93,6 +93,7 @@ type Client struct {
 	running  sync.WaitGroup
 	conns    *pool
 	metadata metadataCache
+	link     link
 	log      logger
 	counters counters
 	readers  registry // consumers and workers
@@ -113,7 +114,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	if config.DialContext == nil {
 		config.DialContext = new(net.Dialer).DialContext
 	}
-	config.DialContext = securedial.Config{TLS: config.TLS, SASL: config.SASL}.Native(config.DialContext)
+	config.DialContext = securedial.Config{TLS: config.TLS, SASL: config.SASL}.Native(watchReads(config.DialContext))
 	c := &Client{config: config, log: logger{out: config.Logger}}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)
@@ -154,6 +155,7 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 	ctx, cancel := context.WithTimeoutCause(ctx, c.config.RetryTimeout, ErrTimeout)
 	defer cancel()
 	var last error
+	var delay backoff
 	for {
 		err := attempt(ctx)
 		if last != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
@@ -164,7 +166,7 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 		}
 		last = err
 		c.metadata.invalidate()
-		if !pause(ctx, retryBackoff) {
+		if !c.metadata.awaitRetry(ctx, &delay, err) {
 			break
 		}
 	}

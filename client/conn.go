@@ -18,7 +18,6 @@ const (
 	// inlineBytesMax is how much may be unanswered for a caller to write to the socket itself. Any socket
 	// buffer holds that much, so the write does not block.
 	inlineBytesMax = 8 << 10
-	silenceChecks  = 4 // per BrokerTimeout
 )
 
 // responder receives a response on the connection's reader. body is valid only during the call.
@@ -31,15 +30,19 @@ type pendingRequest struct {
 
 // conn is one connection. Requests can be queued while it is still being established.
 type conn struct {
-	pool       *pool
-	address    string
-	ctx        context.Context
-	cancel     context.CancelCauseFunc
-	socket     net.Conn
-	writable   signal
-	changed    signal // the broker has announced new metadata
-	heard      atomic.Bool
-	mutedUntil atomic.Pointer[time.Time] // by a quota
+	pool     *pool
+	address  string
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	socket   net.Conn
+	writable signal
+	changed  signal // the broker has announced new metadata
+
+	established atomic.Bool               // the handshake has completed
+	reports     atomic.Bool               // the broker sends progress reports
+	heard       atomic.Bool               // bytes have moved since the monitor's last check
+	pingQueued  atomic.Bool               // out has a Ping
+	mutedUntil  atomic.Pointer[time.Time] // by a quota
 
 	mu           sync.Mutex
 	codec        wire.Codec
@@ -56,6 +59,7 @@ type conn struct {
 func newConn(p *pool, address string) *conn {
 	c := &conn{pool: p, address: address, writable: newSignal(), changed: newSignal(), pending: map[uint32]pendingRequest{}}
 	c.ctx, c.cancel = context.WithCancelCause(p.ctx)
+	c.requestReports()
 	return c
 }
 
@@ -63,7 +67,7 @@ func (c *conn) failed() bool { return c.ctx.Err() != nil }
 
 // fail closes the connection. Its pending requests get a retriable error.
 func (c *conn) fail(cause error) {
-	c.cancel(fmt.Errorf("%w: %s: %w", ErrUnavailable, c.address, cause))
+	c.cancel(&connError{fmt.Errorf("%w: %s: %w", ErrUnavailable, c.address, cause)})
 }
 
 // enqueue adds a request to the output buffer. Unless it fails, respond is called exactly once.
@@ -114,8 +118,9 @@ func (c *conn) writeLocked() {
 	out, unanswered := c.out, c.unanswered
 	c.out, c.unanswered, c.idle = c.spare[:0], c.spareUnanswered[:0], false
 	c.writing = unanswered
+	c.pingQueued.Store(false)
 	c.mu.Unlock()
-	written, err := c.socket.Write(out)
+	written, err := c.write(out)
 	if err != nil {
 		c.fail(err)
 	}
@@ -131,11 +136,13 @@ func (c *conn) writeLocked() {
 	}
 }
 
-func (c *conn) run() {
-	c.pool.running.Go(c.monitor)
-	c.fail(c.serve())
-	if c.pool.ctx.Err() == nil {
-		c.pool.counters.connectionFailures.Add(1)
+// run serves the connection after a delay, and then fails its requests.
+func (c *conn) run(delay time.Duration) {
+	if delay <= 0 || pause(c.ctx, delay) {
+		began := time.Now()
+		c.pool.running.Go(c.monitor)
+		c.fail(c.serve())
+		c.noteFailure(began)
 	}
 	c.mu.Lock()
 	pending, unanswered := c.pending, c.unanswered
@@ -148,16 +155,51 @@ func (c *conn) run() {
 	c.pool.onPush(nil)
 }
 
+// noteFailure counts the end of a connection, and delays the next one if this one did not last.
+func (c *conn) noteFailure(began time.Time) {
+	if c.pool.ctx.Err() != nil {
+		return
+	}
+	c.pool.counters.connectionFailures.Add(1)
+	switch now, cause := time.Now(), context.Cause(c.ctx); {
+	case errors.Is(cause, errAbandoned):
+	case !c.established.Load():
+		c.pool.gates.failed(c.address, began, now, cause)
+	case now.Sub(began) < stableAfter:
+		c.pool.gates.failed(c.address, began, now, nil)
+	}
+}
+
+// dial does not wait for a DialContext or a SASL mechanism that ignores its context.
+func (c *conn) dial() (net.Conn, error) {
+	var socket net.Conn
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		if socket, err = c.pool.config.DialContext(context.WithValue(c.ctx, dialingConn{}, c), "tcp", c.address); err == nil {
+			context.AfterFunc(c.ctx, func() { _ = socket.Close() })
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return socket, err
+	case <-c.ctx.Done():
+		return nil, context.Cause(c.ctx)
+	}
+}
+
 func (c *conn) serve() (err error) {
-	if c.socket, err = c.pool.config.DialContext(c.ctx, "tcp", c.address); err != nil {
+	if c.socket, err = c.dial(); err != nil {
 		return err
 	}
-	context.AfterFunc(c.ctx, func() { _ = c.socket.Close() })
 	if err := c.handshake(); err != nil {
 		return fmt.Errorf("native protocol handshake: %w", err)
 	}
+	c.established.Store(true)
+	c.pool.gates.connected(c.address)
 	c.pool.running.Go(c.writeLoop)
-	reader := bufio.NewReaderSize(c, readBufferBytes)
+	reader := bufio.NewReaderSize(c.socket, readBufferBytes)
 	for err == nil {
 		f := frames.Get().(*frame)
 		if err = f.read(reader); err == nil {
@@ -167,12 +209,6 @@ func (c *conn) serve() (err error) {
 	return err
 }
 
-// Read reads from the socket and records that the broker is alive.
-func (c *conn) Read(p []byte) (int, error) {
-	defer c.heard.Store(true)
-	return c.socket.Read(p)
-}
-
 func (c *conn) handshake() error {
 	var codec wire.Codec
 	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version, ClientID: c.pool.config.ClientID}
@@ -180,7 +216,7 @@ func (c *conn) handshake() error {
 		return err
 	}
 	var f frame
-	if err := f.read(c); err != nil {
+	if err := f.read(c.socket); err != nil {
 		return fmt.Errorf("%w (is this the broker's native-addr?)", err)
 	}
 	if f.Code == wire.CodeUnsupported {
@@ -199,6 +235,9 @@ func (c *conn) dispatch(f *frame) error {
 		return nil
 	}
 	defer f.release()
+	if f.Kind == wire.KindProgress && f.ID == 0 {
+		return nil
+	}
 	if f.Kind == wire.KindThrottled {
 		var throttled wire.Throttled
 		err := new(wire.Codec).Decode(f.body, &throttled)
@@ -234,41 +273,4 @@ func (c *conn) writeLoop() {
 			return
 		}
 	}
-}
-
-// monitor pings the broker, which also prevents its idle timeout, and fails a silent connection.
-func (c *conn) monitor() {
-	checked := time.Now()
-	alive := checked // the connection was opened, or has received something, since then
-	for silent := 0; !c.failed(); {
-		r, timeout := c.pool.roster.Load(), c.pool.config.BrokerTimeout
-		if r.justFenced(c.address) || r.demoted[c.address].After(alive) && !c.pool.sendsAcksNone() {
-			timeout = min(timeout, fencedTimeout)
-		}
-		select {
-		case <-time.After(timeout/silenceChecks - time.Since(checked)):
-			if silent = c.checkSilence(silent); silent == 0 {
-				alive = checked
-			}
-			checked = time.Now()
-		case <-r.replaced:
-		case <-c.ctx.Done():
-		}
-	}
-}
-
-// checkSilence takes and returns the number of consecutive checks before which nothing was received.
-func (c *conn) checkSilence(silent int) int {
-	if until := c.mutedUntil.Load(); until != nil && time.Now().Before(*until) {
-		return silent
-	}
-	if silent++; c.heard.Swap(false) {
-		silent = 0
-	}
-	if silent == silenceChecks {
-		c.fail(errors.New("broker does not respond"))
-	} else if _, err := c.enqueue(wire.KindPing, &wire.Empty{}, func([]byte, error) {}); err == nil {
-		c.writable.notify()
-	}
-	return silent
 }

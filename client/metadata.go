@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +16,8 @@ import (
 
 const (
 	// metadataMaxAge covers a broker that is cut off from its cluster and so pushes no changes.
-	metadataMaxAge  = 10 * time.Second
+	metadataMaxAge = 10 * time.Second
+	// metadataTimeout bounds the first attempt at a refresh. It doubles while attempts time out, as on a slow link.
 	metadataTimeout = 3 * time.Second
 )
 
@@ -62,7 +65,9 @@ type metadataCache struct {
 	current atomic.Pointer[snapshot]
 	roster  atomic.Pointer[roster]       // replaced under mu
 	origin  atomic.Pointer[rosterOrigin] // replaced under mu
+	gates   dialGates
 	stale   signal
+	broken  signal        // a connection has failed
 	pushed  chan string   // address of a broker that announced a change
 	turn    chan struct{} // held while loading, so that responses are applied in order
 
@@ -79,6 +84,7 @@ type metadataCache struct {
 func (m *metadataCache) init(conns *pool, seeds []string) {
 	m.conns, m.seeds, m.tracked = conns, seeds, map[string]bool{}
 	m.stale, m.pushed, m.turn = newSignal(), make(chan string, 1), make(chan struct{}, 1)
+	m.broken = newSignal()
 	m.origin.Store(new(rosterOrigin))
 	m.roster.Store(&roster{replaced: make(chan struct{})})
 	m.current.Store(&snapshot{topicTable: newTopicTable(), replaced: make(chan struct{})})
@@ -97,7 +103,7 @@ func (m *metadataCache) track(topic string) {
 
 func (m *metadataCache) onPush(f *frame) {
 	if f == nil {
-		m.invalidate()
+		m.broken.notify()
 		return
 	}
 	m.refreshSoonFrom(f.conn.address)
@@ -112,30 +118,60 @@ func (m *metadataCache) refreshSoonFrom(address string) {
 	}
 }
 
-// run refreshes from the broker that announced a change, and otherwise from each broker in turn.
+// run refreshes from the broker that announced a change, and otherwise from each broker in turn. Operations that keep
+// failing invalidate the metadata each time, so those refreshes back off while they bring no change.
 func (m *metadataCache) run(ctx context.Context) {
-	var stall stallTimer
+	var (
+		stall   stallTimer
+		delay   backoff
+		holdOff time.Duration
+		timeout = metadataTimeout
+	)
 	for next := 0; ; next++ {
 		addresses := append(slices.Sorted(maps.Values(m.current.Load().brokers)), m.seeds...)
-		address := addresses[next%len(addresses)]
-		select {
-		case address = <-m.pushed:
-		case <-m.stale:
-		case <-time.After(metadataMaxAge):
-		case <-ctx.Done():
-			return
+		waiting := time.Now()
+		address := cmp.Or(m.awaitRefresh(ctx, holdOff), addresses[next%len(addresses)])
+		if time.Since(waiting) > 2*backoffMax {
+			delay = backoff{}
 		}
-		attempt, cancel := context.WithTimeout(ctx, metadataTimeout)
+		attempt, cancel := context.WithTimeout(ctx, timeout)
 		err := m.refreshFrom(attempt, address)
 		cancel()
+		if ctx.Err() != nil {
+			return
+		}
 		if err == nil {
-			stall = stallTimer{}
-		} else if ctx.Err() == nil {
+			stall, timeout = stallTimer{}, metadataTimeout
+		} else {
 			m.invalidate()
 			if stall.failed(time.Now(), m.conns.config.BrokerTimeout) {
 				m.conns.log.warn("cannot get metadata from any broker; still trying", "brokers", strings.Join(m.seeds, ","), "error", err)
 			}
 		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			timeout = min(2*timeout, max(m.conns.config.RetryTimeout, metadataTimeout))
+		}
+		holdOff = delay.next(m.current.Load(), time.Now(), err) - retryBackoff
 		pause(ctx, retryBackoff)
+	}
+}
+
+// awaitRefresh waits for a reason to refresh, and returns the address of the broker that gave it, if one did. It ignores
+// invalidate for holdOff.
+func (m *metadataCache) awaitRefresh(ctx context.Context, holdOff time.Duration) (address string) {
+	var stale signal
+	heldOff, expired := time.After(holdOff), time.After(metadataMaxAge)
+	for {
+		select {
+		case <-heldOff:
+			stale = m.stale
+			continue
+		case address = <-m.pushed:
+		case <-m.broken:
+		case <-stale:
+		case <-expired:
+		case <-ctx.Done():
+		}
+		return address
 	}
 }

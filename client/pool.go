@@ -5,19 +5,24 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	wire "ringlog/internal/nativewire"
 )
 
-var errNoAddress = fmt.Errorf("%w: there is no leader, or it has no native listener", ErrUnavailable)
+var errNoAddress error = &connError{fmt.Errorf("%w: there is no leader, or it has no native listener", ErrUnavailable)}
 
-// pool keeps one connection per address and closes them all when its context ends.
+// pool keeps its connections by address and closes them all when its context ends.
 type pool struct {
 	ctx      context.Context
 	config   *Config
 	log      *logger
 	counters *counters
 	roster   *atomic.Pointer[roster]
+	gates    *dialGates
+	link     *link
+	// carriesRecords is false for the Client's own pool.
+	carriesRecords bool
 	// onPush takes ownership of a pushed frame. It is called with nil when a connection fails.
 	onPush func(*frame)
 	// onRejected, if set, receives the errors of Produce requests with acks 0.
@@ -25,29 +30,47 @@ type pool struct {
 	running    sync.WaitGroup
 
 	mu    sync.Mutex
-	conns map[string]*conn
+	conns map[connKey]*conn
+}
+
+// connKey identifies a connection of a pool. A pool that carries records makes its calls, such as heartbeats and
+// commits, on separate connections, because on a narrow link they would wait for minutes behind the records.
+type connKey struct {
+	address  string
+	forCalls bool
 }
 
 func newPool(ctx context.Context, c *Client, onPush func(*frame)) *pool {
-	return &pool{ctx: ctx, config: &c.config, log: &c.log, counters: &c.counters, roster: &c.metadata.roster, onPush: onPush, conns: map[string]*conn{}}
+	return &pool{
+		ctx: ctx, config: &c.config, log: &c.log, counters: &c.counters, roster: &c.metadata.roster, gates: &c.metadata.gates,
+		link: &c.link, carriesRecords: c.conns != nil, onPush: onPush, conns: map[connKey]*conn{},
+	}
 }
 
-// get returns the connection to address without waiting for it to be established.
-func (p *pool) get(address string) (*conn, error) {
+// get returns the connection to address without waiting for it to be established. While the address is
+// unreachable and no attempt is due, that is a connection that has already failed.
+func (p *pool) get(address string) (*conn, error) { return p.connect(connKey{address: address}) }
+
+func (p *pool) connect(key connKey) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	if address == "" {
+	if key.address == "" {
 		return nil, errNoAddress
 	}
-	c := p.conns[address]
-	if c == nil || c.failed() {
-		c = newConn(p, address)
-		p.conns[address] = c
-		p.running.Go(c.run)
+	if c := p.conns[key]; c != nil && !c.failed() {
+		return c, nil
 	}
+	c := newConn(p, key.address)
+	delay, err := p.gates.admit(key.address, time.Now())
+	if err != nil {
+		c.cancel(err)
+		return c, nil
+	}
+	p.conns[key] = c
+	p.running.Go(func() { c.run(delay) })
 	return c, nil
 }
 
@@ -64,7 +87,7 @@ func (p *pool) call(ctx context.Context, address string, kind wire.Kind, request
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	c, err := p.get(address)
+	c, err := p.connect(connKey{address, p.carriesRecords})
 	if err != nil {
 		return err
 	}

@@ -133,7 +133,7 @@ func (p *pool) awaitRead(ctx context.Context) (err error) {
 	p.mu.Unlock()
 	for _, c := range conns {
 		if !c.failed() {
-			err = cmp.Or(err, p.call(ctx, c.address, wire.KindPing, &wire.Empty{}, &wire.Empty{}))
+			err = cmp.Or(err, c.call(ctx, wire.KindPing, &wire.Empty{}, &wire.Empty{}))
 		}
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -31,7 +32,9 @@ type partition struct {
 	pipelined bool  // the last response was a success
 	lingering bool  // the newest batch is held back
 	rewinding bool
-	backoff   bool // wait for the next retry tick
+	backoff   bool // wait for the first tick after retryAt
+	retryAt   time.Time
+	delay     backoff
 	lastErr   error
 
 	producerID int64
@@ -149,9 +152,9 @@ func (p *partition) settle(b *batch, err error) {
 	p.rewinding, p.pipelined = p.rewinding || err != nil, err == nil
 	switch {
 	case err == nil:
-		b.done, p.lastErr = true, nil
+		b.done, p.lastErr, p.delay = true, nil, backoff{}
 	case retriable(err):
-		p.backoff = true
+		p.backOff(err)
 		if p.lastErr == nil || !errors.Is(err, errAbandoned) { // that would hide the cause, such as a rejected password
 			p.lastErr = err
 		}
@@ -161,7 +164,8 @@ func (p *partition) settle(b *batch, err error) {
 		// Possibly caused by an earlier batch. It is judged when it is resent alone.
 	case errors.Is(err, wire.CodeOutOfOrderSequence) && p.producer.txn.coordinator == nil:
 		// An earlier batch was rejected or lost, so neither this one nor any later one is in the log.
-		p.backoff, p.lastErr = true, err
+		p.backOff(err)
+		p.lastErr = err
 		p.bumpEpoch()
 	default:
 		p.fail(b, err)
@@ -170,6 +174,12 @@ func (p *partition) settle(b *batch, err error) {
 	if p.rewinding && p.inFlight == 0 {
 		p.sent, p.rewinding, p.pipelined = 0, false, false
 	}
+}
+
+// backOff holds the partition back after a failed attempt. The wait for the next tick is part of the delay.
+func (p *partition) backOff(err error) {
+	now := time.Now()
+	p.backoff, p.retryAt = true, now.Add(p.delay.next(p.producer.view, now, err)-retryBackoff*6/5)
 }
 
 func (p *partition) fail(b *batch, err error) {

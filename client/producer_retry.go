@@ -90,7 +90,8 @@ func (p *Producer) forget(t *topicState) {
 }
 
 func (p *partition) tick(now time.Time, deleted bool) {
-	if p.backoff = false; len(p.queue) == 0 {
+	p.backoff = p.backoff && now.Before(p.retryAt) && !p.delay.outdated(p.producer.view)
+	if len(p.queue) == 0 {
 		return
 	}
 	expired := p.queue[0].expired(now)

@@ -9,6 +9,7 @@ import (
 
 func TestInterruptedRetryNamesTheEarlierFailure(t *testing.T) {
 	c := &Client{config: Config{RetryTimeout: time.Hour}}
+	c.metadata.init(nil, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	attempts := 0

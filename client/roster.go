@@ -36,7 +36,7 @@ type rosterOrigin struct {
 }
 
 // noteDemotions records the brokers that a response replaces as leaders. A frozen one stays unfenced for its session
-// timeout if one of its partitions has no successor.
+// timeout if one of its partitions has no successor. Their successors are dialed without a delay.
 func (m *metadataCache) noteDemotions(known *snapshot, response *wire.Metadata) {
 	demoted := map[string]time.Time{}
 	for _, topic := range response.Topics {
@@ -44,6 +44,9 @@ func (m *metadataCache) noteDemotions(known *snapshot, response *wire.Metadata) 
 		for n := 0; before != nil && n < min(len(before.Leaders), len(topic.Leaders)); n++ {
 			if id := before.Leaders[n]; id != topic.Leaders[n] && known.brokers[id] != "" {
 				demoted[known.brokers[id]] = time.Now()
+			}
+			if id := topic.Leaders[n]; id != before.Leaders[n] { // a quick restart may not have shown in the roster
+				m.gates.reset(known.brokers[id])
 			}
 		}
 	}
@@ -85,6 +88,11 @@ func (m *metadataCache) updateRoster(response *wire.Metadata, source string, ask
 	old := m.roster.Load()
 	if slices.Equal(old.live, live) {
 		return false
+	}
+	for _, address := range live {
+		if !slices.Contains(old.live, address) {
+			m.gates.reset(address)
+		}
 	}
 	next := &roster{live: live, fenced: map[string]time.Time{}, demoted: old.demoted, replaced: make(chan struct{})}
 	maps.Copy(next.fenced, old.fenced)

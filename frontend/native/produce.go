@@ -65,6 +65,11 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 	p := s.broker.NewProduce()
 	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
 	p.Timeout = requestTimeout
+	if p.Acks == broker.AcksNone {
+		s.noteUnanswered(c.began)
+	} else {
+		s.progress.noteAnswered()
+	}
 	p.TransactionalID, p.AddPartitions = []byte(c.request.TransactionalID), true
 	if s.security.Enforcing() {
 		p.Letters = s.security

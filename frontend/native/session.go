@@ -46,6 +46,7 @@ type session struct {
 	stream   stream
 	watch    watch
 	queue    queueLocks
+	progress progress
 
 	unreadNotices atomic.Int32 // Throttled frames
 }
@@ -116,11 +117,17 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 	if s.greeted && s.security.HasQuotas() {
 		defer s.chargeSince(time.Now())
 	}
+	produces := h.Kind == wire.KindProduce || h.Kind == wire.KindProduceMany
+	if !produces {
+		s.noteRequest()
+	}
 	switch {
 	case !s.greeted && h.Kind != wire.KindAuthenticate:
 		err = s.hello(h, body)
-	case h.Kind == wire.KindProduce || h.Kind == wire.KindProduceMany:
+	case produces:
 		err = s.produce(h, frame, body)
+	case h.Kind == wire.KindProgress:
+		err = s.enableProgress(h, body)
 	case h.Kind == wire.KindCredit:
 		err = s.credit(h, body)
 	case h.Kind == wire.KindSubscribe || h.Kind == wire.KindSubscribeV2:

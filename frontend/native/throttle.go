@@ -66,5 +66,5 @@ func (t *stream) paused() bool {
 	if !t.throttled {
 		t.throttle(t.session.security.FetchPause(t.session.clientID))
 	}
-	return t.throttled || err != nil
+	return t.throttled || err != nil || t.session.progress.clientSilent()
 }

@@ -47,7 +47,8 @@ type connection struct {
 	remote, local net.Addr
 	address       netip.Addr // remote IP, the key of the per-address limit
 	session       frontend.Session
-	splitter      frontend.Splitter // session, if it is one
+	splitter      frontend.Splitter        // session, if it is one
+	partial       frontend.PartialReceiver // likewise
 
 	// reader is the part that only the owner touches.
 	reader reader

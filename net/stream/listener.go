@@ -268,6 +268,7 @@ func (l *Listener) admit(socket *net.TCPConn, secured *tlsConn, read []byte) {
 	}
 	c.session = l.options.Protocol.NewSession(c)
 	c.splitter, _ = c.session.(frontend.Splitter)
+	c.partial, _ = c.session.(frontend.PartialReceiver)
 	if l.options.Loops == nil && delay == 0 && !c.needsHandshake() {
 		c.start(socket)
 		return

@@ -128,6 +128,9 @@ func (r *reader) deliver() error {
 	for {
 		whole, err := r.measure()
 		if err != nil || !whole {
+			if err == nil && r.end > r.start && c.partial != nil {
+				c.partial.ReceivedPart()
+			}
 			return err
 		}
 		r.arrival.stopAwaiting()
