@@ -86,14 +86,14 @@ func (d *Disk) Cut(silence func()) {
 }
 
 // PowerOn follows a cut, and mounts what has survived. No file may be open.
-// If XFS fails to mount in the way that docs/operating/fault-model.md describes, it skips the rest of the test.
+// If XFS fails to mount in the way that docs/internals/rare-faults.md describes, it skips the rest of the test.
 func (d *Disk) PowerOn() {
 	d.t.Helper()
 	damage, kernelLog, err := d.powerOn()
 	d.tally.add(tally{cuts: 1, lost: damage.Lost, torn: len(damage.Torn), overtaken: damage.Overtaken})
 	if err != nil && hasTornDirectory(damage, kernelLog) {
 		d.tally.unmountable++
-		d.t.Skipf("loopfs: XFS does not mount after a torn write of a directory block, a known case of docs/operating/fault-model.md: %v\n%s", err, kernelLog)
+		d.t.Skipf("loopfs: XFS does not mount after a torn write of a directory block, a known case of docs/internals/rare-faults.md: %v\n%s", err, kernelLog)
 	}
 	if err != nil {
 		d.t.Fatalf("%v; the cut did %+v, and the kernel says:\n%s", err, damage, kernelLog)
