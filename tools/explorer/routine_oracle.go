@@ -33,13 +33,11 @@ var exceptions = map[string]exception{
 	"records-salvaged": {after: func(r *run) bool {
 		return slices.ContainsFunc(r.ledger.entries, func(e entry) bool { return e.dropped() && e.inSync < 3 })
 	}, fails: true},
-	"batches-kept":     {after: never},                 // no history cuts the power
-	"expiry-paused":    {after: never},                 // no history lasts an hour
-	"logs-left-over":   {after: never, holds: onDisks}, // no history starts below the floor of the feature levels
-	"metadata-changed": {after: never},                 // likewise
-	"replica-slow":     {after: never},                 // no history has heavy reads or a distant link
-	"retention-held":   {after: never},                 // no history replaces a configuration file
-	"startup-waiting":  {after: never},                 // all voters run in the end
+	"batches-kept":    {after: never}, // no history cuts the power
+	"expiry-paused":   {after: never}, // no history lasts an hour
+	"replica-slow":    {after: never}, // no history has heavy reads or a distant link
+	"retention-held":  {after: never}, // no history replaces a configuration file
+	"startup-waiting": {after: never}, // all voters run in the end
 }
 
 func never(*run) bool { return false }
