@@ -63,7 +63,7 @@ func newClusterDecommission(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "decommission BROKER",
 		Short: "Move all replicas off a broker and remove it from the cluster",
-		Long:  `Keep new replicas off a running or dead broker, move its replicas to the others, pass its vote to a learner if there is one, and remove it. Its process then exits. The command fails if a partition would be left with fewer replicas or the quorum would be lost. Run it again to resume. It also removes a dedicated controller.`,
+		Long:  `Keep new replicas off a running or dead broker, move its replicas to the others, pass its vote to an observer if there is one, and remove it. Its process then exits. The command fails if a partition would be left with fewer replicas or the quorum would be lost. Run it again to resume. It also removes a dedicated controller.`,
 		Example: `  ringlog cluster decommission 4 --dry-run
   ringlog cluster decommission 4`,
 		Args: exactly("BROKER"),

@@ -28,7 +28,7 @@ func newClusterVoters(app *application) *cobra.Command {
 	command.AddCommand(
 		change("add BROKER...", "Make running nodes voters", "add 4 5", atLeastOne("BROKER"),
 			func(ids []int32) (add, remove []int32) { return ids, nil }),
-		change("remove BROKER...", "Make voters learners", "remove 4 5", atLeastOne("BROKER"),
+		change("remove BROKER...", "Turn voters into observers", "remove 4 5", atLeastOne("BROKER"),
 			func(ids []int32) (add, remove []int32) { return nil, ids }),
 		change("replace OLD NEW", "Pass a vote to another node", "replace 3 4", exactly("OLD", "NEW"),
 			func(ids []int32) (add, remove []int32) { return ids[1:], ids[:1] }),
