@@ -14,6 +14,8 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
+var errConcurrentPoll = fmt.Errorf("%w: another goroutine is in Poll", ErrInvalidRequest)
+
 // ConsumerConfig configures a Consumer. It needs at least one of Topics, TopicPattern and Partitions.
 type ConsumerConfig struct {
 	// Topics are read in full, or shared with the other members of Group. New partitions are picked up.
@@ -36,6 +38,9 @@ type ConsumerConfig struct {
 	// ManualCommit leaves commits to the application. By default the records that a later Poll has confirmed are
 	// committed every 5 seconds, before a partition is given up, and by Close.
 	ManualCommit bool
+	// OnAssigned is called in Poll with the partitions that the member has gained, before any of their records is
+	// returned. It may Seek and Pause them. Its context is like that of OnRevoked. After a panic it is called again.
+	OnAssigned PartitionsFunc
 	// OnRevoked is called before the member gives up partitions, in a rebalance and in Close. The group waits for it, so
 	// it can finish the work on them and commit. In Poll, its context ignores Poll's deadline: it ends after
 	// MaxPollInterval, or 5 seconds after Poll is canceled.
@@ -52,7 +57,7 @@ type ConsumerConfig struct {
 	PrefetchBytes int
 }
 
-// Consumer reads records. Only one goroutine may use it at a time, except for Lag; cancel the context to interrupt Poll.
+// Consumer reads records. One goroutine at a time may call Poll. Any goroutine may call the other methods, also during Poll.
 type Consumer struct {
 	client  *Client
 	config  ConsumerConfig
@@ -64,26 +69,45 @@ type Consumer struct {
 	inbox   inbox
 	timer   *time.Timer // schedules the next reconcile
 
-	positions atomic.Pointer[[]*progress] // for Lag
+	open       context.Context // ends when Close begins
+	beginClose context.CancelCauseFunc
+	closing    atomic.Bool
+	closed     chan struct{} // when Close has finished
 
-	view         *snapshot         // that the last reconcile saw
-	topics       []string          // that a consumer without a group reads in full, sorted
-	firstTopics  map[[16]byte]bool // the topics that existed when a member was created
-	cursors      []*cursor
-	hidden       map[wire.Partition]*cursor // without a group, those of denied topics
-	unconfirmed  []*cursor                  // those of which the last Poll returned records
-	feeds        map[string]*feed           // by broker address
-	decoder      decoder
-	errs         []error // for Poll to report
-	lastCommit   time.Time
-	commitStall  stallTimer // of automatic commits
-	ending       *outcome   // of the transaction that is being ended with this consumer's offsets
-	polled       pollSpan   // since the last transaction ended
-	interrupted  bool       // the last reconcile ran into the deadline of Poll
-	lostPolled   bool       // a partition was revoked whose cursor was polled
-	patternIsNew bool       // the group had no offsets in the topics of TopicPattern
-	inCallback   bool       // OnRevoked or OnLost is running
-	closed       bool       // Close was called
+	positions         atomic.Pointer[[]*progress] // for Lag
+	callbackGoroutine atomic.Pointer[string]
+
+	// The locks are taken in this order.
+	polling        waitLock // held by Poll, and for good by Close
+	committing     waitLock // held by a commit for all its attempts
+	commitInFlight waitLock // held until a commit's response arrives
+	state          waitLock // guards the fields below; only Poll holds it during a request
+
+	view            *snapshot                // that the last reconcile saw
+	topics          []string                 // that a consumer without a group reads in full, sorted
+	firstTopics     map[[16]byte]int         // the partition counts of the topics that existed when a member was created
+	groupOffsets    map[wire.Partition]int64 // the last that were seen, in case the group is lost
+	topicIDs        map[string]topicIdentity // of the topics that were assigned to the member
+	cursors         []*cursor
+	hidden          map[wire.Partition]*cursor // without a group, those of denied topics
+	unconfirmed     []*cursor                  // those of which the last Poll returned records
+	feeds           map[string]*feed           // by broker address
+	decoder         decoder
+	errs            []error // for Poll to report
+	lastPoll        time.Time
+	lastCommit      time.Time
+	commitStall     stallTimer // of automatic commits
+	retries         backoff    // of reconcile
+	retryAt         time.Time  // when the next retry of reconcile is due
+	callback        *runningCallback
+	announceAt      time.Time // when OnAssigned may be called again after a panic
+	ending          participation
+	input           pendingInput
+	interrupted     bool // the last reconcile ran into the deadline of Poll
+	lostPolled      bool // a partition was revoked whose cursor was polled
+	hasSkipped      bool // a cursor has skipped set
+	patternIsNew    bool // the group had no offsets in the topics of TopicPattern
+	rewoundForClose bool // the cursors are at the confirmed positions
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. The start positions are resolved
@@ -93,6 +117,8 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	}
 	s := &Consumer{client: c, config: config, topics: config.Topics, feeds: map[string]*feed{}, lastCommit: time.Now()}
+	s.polling, s.committing, s.commitInFlight, s.state = newWaitLock(), newWaitLock(), newWaitLock(), newWaitLock()
+	s.closed, s.topicIDs = make(chan struct{}), map[string]topicIdentity{}
 	err := s.watchPattern(ctx)
 	if err == nil {
 		err = s.initCursors(ctx)
@@ -108,12 +134,19 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	s.decoder.memory.reuse = config.ReuseRecords
 	s.inbox.wake = newSignal()
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
-	context.AfterFunc(s.ctx, s.inbox.wake.notify)
+	s.open, s.beginClose = context.WithCancelCause(s.ctx)
+	context.AfterFunc(s.open, s.inbox.wake.notify)
 	s.conns = newPool(s.ctx, c, s.inbox.onPush)
 	s.timer = time.AfterFunc(0, s.inbox.invalidate)
 	if config.Group != "" {
 		s.member = startMember(s)
 	}
+	release, err := c.adopt(s.Close)
+	if err != nil {
+		_ = s.Close(ctx)
+		return nil, err
+	}
+	context.AfterFunc(s.ctx, release)
 	return s, nil
 }
 
@@ -125,8 +158,8 @@ func (c *ConsumerConfig) normalize() error {
 		return errors.New("a group needs Topics or TopicPattern")
 	case c.Group == "" && c.InstanceID != "":
 		return errors.New("an InstanceID needs a Group")
-	case c.Group == "" && (c.OnRevoked != nil || c.OnLost != nil):
-		return errors.New("OnRevoked and OnLost need a Group")
+	case c.Group == "" && (c.OnAssigned != nil || c.OnRevoked != nil || c.OnLost != nil):
+		return errors.New("OnAssigned, OnRevoked and OnLost need a Group")
 	case max(len(c.Group), len(c.InstanceID), len(c.TopicPattern), len(c.Rack)) > math.MaxInt16:
 		return errors.New("group name, InstanceID, TopicPattern or Rack is too long")
 	case c.MaxPollInterval < 0 || c.MaxPollRecords < 0 || c.PrefetchBytes < 0:
@@ -167,29 +200,45 @@ func (s *Consumer) readsDirectly(p TopicPartition) bool {
 // If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
 // to finish it.
 func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
-	if s.inCallback {
+	switch {
+	case s.calledByCallback():
 		return nil, errInCallback
+	case s.open.Err() != nil:
+		return nil, ErrClosed
+	case !s.polling.tryAcquire():
+		return nil, cmp.Or(context.Cause(s.open), errConcurrentPoll)
+	}
+	defer s.polling.release()
+	s.state.lock()
+	defer s.state.release()
+	records, err := s.poll(ctx)
+	if err != nil && s.open.Err() != nil {
+		err = ErrClosed
+	}
+	return records, err
+}
+
+func (s *Consumer) poll(ctx context.Context) ([]Record, error) {
+	if ctx.Err() == nil {
+		s.confirmAll()
+		s.notePoll(false)
+		s.lastPoll = time.Now()
+	}
+	if s.callback != nil {
+		if err := s.awaitOverdueCallback(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if s.member != nil {
 		s.member.polls.Add(1)
 		defer s.member.polls.Add(1)
 	}
-	if ctx.Err() == nil {
-		s.confirmAll()
-		s.polled.last = time.Now()
-	}
 	for {
-		if s.ctx.Err() != nil {
-			return nil, ErrClosed
-		}
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		if err := s.followTransaction(); err != nil {
+		if err := s.mayPoll(ctx); err != nil {
 			return nil, err
 		}
 		if s.inbox.stale.Swap(false) || s.view != s.client.metadata.current.Load() {
-			if err := s.reconcile(ctx); err != nil {
+			if err := cmp.Or(s.reconcile(ctx), context.Cause(s.open), s.followTransaction()); err != nil {
 				return nil, err
 			}
 		}
@@ -199,25 +248,48 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 			return nil, err
 		}
 		if records := s.decode(); len(records) > 0 {
-			if s.polled.first.IsZero() {
-				s.polled.first = time.Now()
-			}
+			s.notePoll(true)
 			s.client.counters.recordsConsumed.Add(int64(len(records)))
 			return records, nil
 		}
-		select {
-		case <-s.inbox.wake:
-		case <-s.view.replaced:
-		case <-ctx.Done():
-		}
+		replaced := s.view.replaced
+		s.unlocked(func() {
+			select {
+			case <-s.inbox.wake:
+			case <-replaced:
+			case <-ctx.Done():
+			}
+		})
+	}
+}
+
+func (s *Consumer) mayPoll(ctx context.Context) error {
+	if s.open.Err() != nil {
+		return ErrClosed
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return s.awaitTransaction(ctx)
+}
+
+func (s *Consumer) notePoll(returnsRecords bool) {
+	if s.member != nil {
+		s.input.notePoll(returnsRecords)
 	}
 }
 
 // Assignment returns the partitions that the consumer reads. It changes only during Poll.
-func (s *Consumer) Assignment() []TopicPartition { return partitionsOf(s.cursors) }
+func (s *Consumer) Assignment() []TopicPartition {
+	s.state.lock()
+	defer s.state.release()
+	return partitionsOf(s.cursors)
+}
 
 // Offsets returns the next offset to be read in each assigned partition whose position is known.
 func (s *Consumer) Offsets() map[TopicPartition]int64 {
+	s.state.lock()
+	defer s.state.release()
 	offsets := map[TopicPartition]int64{}
 	for _, c := range s.cursors {
 		if c.resolved() {
@@ -229,17 +301,30 @@ func (s *Consumer) Offsets() map[TopicPartition]int64 {
 
 // Seek makes the next Poll continue an assigned partition at a position. It also sets what Commit commits.
 func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Position) error {
-	i := slices.IndexFunc(s.cursors, func(c *cursor) bool { return c.TopicPartition == partition })
-	if i < 0 {
-		return &PartitionError{partition, ErrNotAssigned}
-	}
-	moved := *s.cursors[i]
-	moved.next, moved.history, moved.feed, moved.retryAt = to, epochHistory{}, nil, time.Time{}
-	if err := s.client.retry(ctx, func(ctx context.Context) error { return s.client.resolve(ctx, []*cursor{&moved}) }); err != nil {
+	if err := s.state.acquire(ctx); err != nil {
 		return err
 	}
-	*s.cursors[i] = moved
-	s.cursors[i].publish()
+	i := slices.IndexFunc(s.cursors, func(c *cursor) bool { return c.TopicPartition == partition })
+	if i < 0 {
+		s.state.release()
+		return &PartitionError{partition, ErrNotAssigned}
+	}
+	c := s.cursors[i]
+	s.state.release()
+	found := &cursor{TopicPartition: partition, id: c.id, next: to}
+	if err := s.client.retry(ctx, func(ctx context.Context) error { return s.client.resolve(ctx, []*cursor{found}) }); err != nil {
+		return err
+	}
+	if err := s.state.acquire(ctx); err != nil {
+		return err
+	}
+	defer s.state.release()
+	if c.revoked {
+		return &PartitionError{partition, ErrNotAssigned}
+	}
+	c.moveTo(found.next.value)
+	c.feed, c.retryAt, c.skipped, c.inDoubt, c.rewoundFrom = nil, time.Time{}, false, false, 0
+	c.publish()
 	s.inbox.invalidate()
 	return nil
 }
@@ -251,25 +336,50 @@ func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
 // Close commits the confirmed records (unless ManualCommit is set), leaves the group and releases the consumer. The group
 // gets the records of the last Poll again, unless Commit was called. A static member keeps its partitions until its
 // session expires. If ctx has already ended, Close takes up to 5 seconds.
-func (s *Consumer) Close(ctx context.Context) (err error) {
-	if s.inCallback {
+//
+// Close may be called repeatedly, and during Poll, which then returns ErrClosed.
+func (s *Consumer) Close(ctx context.Context) error {
+	if s.calledByCallback() {
 		return errInCallback
 	}
 	ctx, cancel := closingContext(ctx)
 	defer cancel()
-	if s.member != nil && !s.closed {
-		s.closed = true
-		err = s.commitInClose(ctx)
-		s.revokeInClose(ctx)
+	if s.closing.Swap(true) {
+		select {
+		case <-s.closed:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	if s.member != nil && s.ctx.Err() == nil {
-		s.member.close(ctx)
+	defer close(s.closed)
+	s.beginClose(ErrClosed)
+	defer s.conns.wait()
+	defer s.cancel(ErrClosed)
+	defer s.timer.Stop()
+	defer s.client.metadata.removePattern(s.pattern)
+	if err := s.polling.acquire(ctx); err != nil {
+		return fmt.Errorf("cannot leave the group while Poll waits for a callback: %w", err)
 	}
-	s.cancel(ErrClosed)
-	s.timer.Stop()
-	s.client.metadata.removePattern(s.pattern)
-	s.conns.wait()
+	s.state.lock()
+	defer s.state.release()
 	s.decoder.reader.Close()
 	s.decoder.memory.ballast = ballastHolder{}
+	if s.member == nil {
+		return nil
+	}
+	err := s.commitInClose(ctx)
+	if s.callback != nil { // Poll has already given up on it
+		ended, cancel := context.WithCancelCause(ctx)
+		cancel(ErrTimeout)
+		err = errors.Join(err, s.awaitCallback(ended))
+	}
+	if s.callback == nil {
+		err = errors.Join(err, s.revokeInClose(ctx))
+	}
+	for _, c := range s.cursors {
+		c.revoked = true
+	}
+	s.unlocked(func() { s.member.close(ctx) })
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -11,7 +12,10 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-const autoCommitInterval = 5 * time.Second
+const (
+	autoCommitInterval = 5 * time.Second
+	reconcileInterval  = time.Second
+)
 
 // initCursors checks that the named topics exist and resolves the start positions of a direct consumer.
 func (s *Consumer) initCursors(ctx context.Context) error {
@@ -55,6 +59,9 @@ func (s *Consumer) reconcile(polling context.Context) error {
 		ctx, cancel = context.WithTimeoutCause(context.WithoutCancel(ctx), time.Second, ErrTimeout)
 		defer cancel()
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(s.open, func() { cancel(ErrClosed) })()
 	view := s.client.metadata.current.Load()
 	if view != s.view {
 		s.client.warnOfMissingTopics(view, s.config.Group, s.config.Topics)
@@ -62,7 +69,10 @@ func (s *Consumer) reconcile(polling context.Context) error {
 	s.setView(view)
 	var assignErr error
 	if s.member != nil {
-		assignErr = cmp.Or(s.followGroup(ctx, polling), s.loadCommitted(ctx))
+		if assignErr = s.followGroup(ctx, polling); s.callback != nil {
+			return assignErr
+		}
+		assignErr = cmp.Or(assignErr, s.loadCommitted(ctx))
 	} else {
 		s.followTopics()
 	}
@@ -70,14 +80,22 @@ func (s *Consumer) reconcile(polling context.Context) error {
 	s.publishPositions()
 	s.warnOfStalledPartitions(err)
 	s.interrupted = errors.Is(err, context.DeadlineExceeded)
-	if err == nil {
-		s.timer.Reset(autoCommitInterval / 5)
+	switch {
+	case err == nil:
+		s.retries, s.retryAt = backoff{}, time.Time{}
+		s.timer.Reset(reconcileInterval)
+	case retriable(err) || errors.Is(err, ErrFenced):
+		now := time.Now()
+		if !now.Before(s.retryAt) || s.retries.outdated(view) { // and not each time, as a refresh causes a reconcile
+			s.retryAt = now.Add(s.retries.next(view, now, err))
+			s.client.metadata.invalidate()
+		}
+		s.timer.Reset(s.retryAt.Sub(now))
 		return nil
-	}
-	s.timer.Reset(retryBackoff)
-	if retriable(err) || errors.Is(err, ErrFenced) {
-		s.client.metadata.invalidate()
-		return nil
+	case ctx.Err() != nil:
+		s.timer.Reset(retryBackoff)
+	default:
+		s.timer.Reset(reconcileInterval)
 	}
 	return err
 }
@@ -92,7 +110,7 @@ func (s *Consumer) followTopics() {
 		}
 	}
 	for p := range s.config.Partitions {
-		if t := s.view.topic(p.Topic); t != nil && s.readsDirectly(p) {
+		if t := s.view.topic(p.Topic); t != nil && s.readsDirectly(p) && int(p.Partition) < len(t.Leaders) {
 			wanted = append(wanted, wire.Partition{Topic: t.ID, Number: p.Partition})
 		}
 	}
@@ -121,13 +139,45 @@ func (s *Consumer) assign(wanted []wire.Partition, start Position) map[wire.Part
 			s.cursors = append(s.cursors, c)
 			delete(old, id)
 		} else if t := s.view.topicByID(id.Topic); t != nil && !s.ignores(t.Name) {
-			s.cursors = append(s.cursors, newCursor(t, id.Number, start))
+			s.cursors = append(s.cursors, s.newAssigned(t, id.Number, start))
 		}
 	}
 	for _, c := range old {
-		c.feed, s.lostPolled = nil, s.lostPolled || c.polled
+		c.feed, c.revoked, s.lostPolled = nil, s.member != nil, s.lostPolled || c.polled
 	}
 	return old
+}
+
+// topicIdentity tells a topic from an earlier one of the same name.
+type topicIdentity struct {
+	id        [16]byte
+	recreated bool
+}
+
+// topicIDsMax bounds the topics that a member remembers. Beyond it, the deleted ones are forgotten.
+const topicIDsMax = 100_000
+
+// newAssigned returns the cursor of a partition that the consumer has gained. OnAssigned usually seeks to offsets that
+// were stored under the topic's name, so Poll first reports a topic that was created again.
+func (s *Consumer) newAssigned(t *wire.Topic, partition int32, start Position) *cursor {
+	c := newCursor(t, partition, start)
+	if s.member == nil {
+		return c
+	}
+	known, ok := s.topicIDs[t.Name]
+	if known.id != t.ID {
+		if len(s.topicIDs) >= topicIDsMax {
+			maps.DeleteFunc(s.topicIDs, func(name string, _ topicIdentity) bool { return s.view.topic(name) == nil })
+		}
+		known = topicIdentity{id: t.ID, recreated: ok}
+		s.topicIDs[t.Name] = known
+		if known.recreated && s.config.OnAssigned != nil {
+			s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("%w: the topic was deleted and created again, so its old offsets are void", ErrUnknownTopic)})
+			s.inbox.invalidate()
+		}
+	}
+	c.recreated, c.unannounced = known.recreated, s.config.OnAssigned != nil
+	return c
 }
 
 // followGroup applies the coordinator's assignment. It runs inside Poll, which has confirmed
@@ -138,15 +188,28 @@ func (s *Consumer) followGroup(ctx, polling context.Context) error {
 	if update.err != nil {
 		s.errs = append(s.errs, update.err)
 	}
+	var commitErr error
 	if !s.config.ManualCommit && !update.lost && (update.revokes || time.Since(s.lastCommit) >= autoCommitInterval) {
-		if err := s.commitInPoll(ctx); err != nil {
+		err := s.commitInPoll(ctx, update.revokes)
+		switch {
+		case err == nil:
+		case update.revokes && (retriable(err) || errors.Is(err, ErrFenced) || ctx.Err() != nil):
 			return err
+		case retriable(err) || errors.Is(err, ErrFenced) || ctx.Err() != nil: // new partitions need not wait for it
+			commitErr = err
+		default: // repeating it would only hold up the group
+			s.errs = append(s.errs, fmt.Errorf("cannot commit offsets of group %q: %w", s.config.Group, err))
 		}
 	}
-	if update.revokes {
-		s.revokeInPoll(polling, update)
+	if !update.revokes {
+		s.applyUpdate(update)
+	} else if err := s.revokeInPoll(polling, update); err != nil {
+		return err
 	}
+	return cmp.Or(s.announceAssigned(polling), commitErr)
+}
+
+func (s *Consumer) applyUpdate(update assignmentUpdate) {
 	s.assign(update.target, Position{kind: atCommitted})
 	s.member.acknowledge(update)
-	return nil
 }

@@ -42,11 +42,11 @@ func (s *Consumer) decode() []Record {
 		case len(d.sections) > 0:
 			s.nextSection()
 		case !s.nextFrame():
-			return d.memory.finish(s.polled.last)
+			return d.memory.finish(s.lastPoll)
 		}
 	}
 	d.cursor.publish()
-	return d.memory.finish(s.polled.last)
+	return d.memory.finish(s.lastPoll)
 }
 
 func (s *Consumer) pollHasRoom() bool {
@@ -143,7 +143,7 @@ func (s *Consumer) emit(r *record.Record, compressed bool) {
 		d.cursor.unconfirmed, d.cursor.firstUnconfirmed = true, r.Offset
 		s.unconfirmed = append(s.unconfirmed, d.cursor)
 	}
-	if !d.cursor.polled {
+	if !d.cursor.polled || r.Offset < d.cursor.firstPolled {
 		d.cursor.polled, d.cursor.firstPolled = true, r.Offset
 	}
 	d.cursor.next.value = r.Offset + 1

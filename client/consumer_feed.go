@@ -82,7 +82,7 @@ func (s *Consumer) subscribe() (err error) {
 	}
 	unchecked := map[string][]*cursor{} // by leader
 	for _, c := range s.cursors {
-		if c.paused {
+		if c.paused || c.unannounced {
 			continue
 		}
 		switch address := s.updateRoute(c, now); {
@@ -155,6 +155,9 @@ func (s *Consumer) suspend(c *cursor, err error) {
 		return
 	}
 	s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)})
+	if errors.Is(err, ErrOffsetOutOfRange) {
+		c.skipped, s.hasSkipped = true, true
+	}
 	switch {
 	case !errors.Is(err, ErrOffsetOutOfRange):
 		c.retryAt = c.retryAt.Add(time.Second)

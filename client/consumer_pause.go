@@ -11,6 +11,8 @@ func (s *Consumer) Resume(partitions ...TopicPartition) error { return s.setPaus
 
 // Paused returns the assigned partitions that are paused.
 func (s *Consumer) Paused() (paused []TopicPartition) {
+	s.state.lock()
+	defer s.state.release()
 	for _, c := range s.cursors {
 		if c.paused {
 			paused = append(paused, c.TopicPartition)
@@ -20,6 +22,8 @@ func (s *Consumer) Paused() (paused []TopicPartition) {
 }
 
 func (s *Consumer) setPaused(partitions []TopicPartition, paused bool) error {
+	s.state.lock()
+	defer s.state.release()
 	assigned := make(map[TopicPartition]*cursor, len(s.cursors))
 	for _, c := range s.cursors {
 		assigned[c.TopicPartition] = c

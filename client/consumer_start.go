@@ -4,7 +4,8 @@ package client
 // In a group without members, NewConsumer does that for all partitions. Otherwise Poll does it for those it is assigned.
 //
 // A topic that is created later is read from its beginning. So are added partitions, for which the coordinator commits
-// offset 0.
+// offset 0. If the group loses its offsets, a member commits those that it saw last, because resolving the start again
+// would skip records.
 
 import (
 	"cmp"
@@ -47,9 +48,14 @@ func (s *Consumer) loadCommitted(ctx context.Context) error {
 func (s *Consumer) fetchCommitted(ctx context.Context) (missing int, err error) {
 	fresh := s.cursorsWhere(func(c *cursor) bool { return c.next.kind == atCommitted })
 	err = s.member.exchangeOffsets(ctx, wire.KindCommitted, fresh, func(c *cursor, offset int64) {
+		inDoubt := c.inDoubt
+		c.inDoubt = false
 		switch {
+		case inDoubt && offset != c.sentOffset: // the transaction was aborted
+			c.next = AtOffset(c.firstPolled)
 		case offset >= 0:
 			c.next, c.committed = AtOffset(offset), offset
+			s.noteGroupOffset(c, offset)
 		case s.config.commitsStart():
 			missing++
 		default:
@@ -62,9 +68,9 @@ func (s *Consumer) fetchCommitted(ctx context.Context) (missing int, err error) 
 // commitStartBeforeJoining fixes the start of a group without members at the time of NewConsumer. If that fails,
 // Poll tries again as a member and reports the error.
 func (s *Consumer) commitStartBeforeJoining(ctx context.Context) {
-	s.firstTopics = map[[16]byte]bool{}
+	s.firstTopics, s.groupOffsets = map[[16]byte]int{}, map[wire.Partition]int64{}
 	for _, t := range s.subscribedTopics() {
-		s.firstTopics[t.ID] = true
+		s.firstTopics[t.ID] = len(t.Leaders)
 	}
 	to := &coordinator{client: s.client, conns: s.client.conns, group: s.config.Group}
 	_ = s.client.retry(ctx, func(ctx context.Context) error {
@@ -85,6 +91,7 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wi
 		err := to.exchangeOffsets(ctx, wire.KindCommitted, identity, cursors, func(c *cursor, offset int64) {
 			if offset >= 0 {
 				patternStarted = patternStarted || !s.named(c)
+				s.noteGroupOffset(c, offset)
 			} else if selected(c) {
 				unstarted = append(unstarted, c)
 			}
@@ -98,8 +105,10 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wi
 		s.patternIsNew = true // also after this consumer has committed some of the starts
 	}
 	for _, c := range unstarted {
-		createdLater := !s.firstTopics[c.id.Topic] || !s.patternIsNew && !s.named(c)
-		if !createdLater {
+		createdLater := int(c.Partition) >= s.firstTopics[c.id.Topic] || !s.patternIsNew && !s.named(c)
+		if offset, seen := s.groupOffsets[c.id]; seen {
+			c.next = AtOffset(offset)
+		} else if !createdLater {
 			c.next = s.config.startOf(c.TopicPartition)
 		}
 	}
@@ -109,11 +118,18 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wi
 	}
 	resolved := slices.DeleteFunc(unstarted, func(c *cursor) bool { return !c.resolved() })
 	for cursors := range slices.Chunk(resolved, startPartitionsMax) {
-		if err := to.exchangeOffsets(ctx, wire.KindCommit, identity, cursors, func(*cursor, int64) {}); err != nil {
+		if err := to.exchangeOffsets(ctx, wire.KindCommit, identity, cursors, s.noteGroupOffset); err != nil {
 			return err
 		}
 	}
 	return resolveErr
+}
+
+// noteGroupOffset remembers an offset of the group for the partitions to which the start applies.
+func (s *Consumer) noteGroupOffset(c *cursor, offset int64) {
+	if int(c.Partition) < s.firstTopics[c.id.Topic] {
+		s.groupOffsets[c.id] = offset
+	}
 }
 
 // subscribedTopics returns the existing topics of Topics and TopicPattern.

@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 
 	wire "ringlog/internal/nativewire"
@@ -32,7 +34,35 @@ func (c *coordinator) call(ctx context.Context, kind wire.Kind, request, respons
 		c.broker.Store(nil)
 		c.client.metadata.invalidate()
 	}
+	if isGroupGone(err) && hasJoined(request) {
+		return fmt.Errorf("%w: %v", ErrFenced, err)
+	}
 	return err
+}
+
+// isGroupGone recognizes a group that the broker does not have. The protocol has no code for that.
+func isGroupGone(err error) bool {
+	return errors.Is(err, ErrInvalidRequest) && strings.Contains(err.Error(), "there is no group of that id")
+}
+
+// hasJoined reports whether a request comes from a member of a group.
+func hasJoined(request wire.Message) bool {
+	var member wire.Member
+	switch r := request.(type) {
+	case *wire.Heartbeat:
+		member = r.Member
+	case *wire.HeartbeatV2:
+		member = r.Member
+	case *wire.QueueHeartbeat:
+		member = r.Member
+	case *wire.GroupOffsets:
+		member = r.Member
+	case *wire.GroupOffsetsV2:
+		member = r.Member
+	case *wire.TxnCommit:
+		member = r.Offsets.Member
+	}
+	return member.Epoch > joinEpoch
 }
 
 // withEpochs maps Commit and Committed to the kinds that also carry leader epochs.

@@ -28,6 +28,15 @@ type cursor struct {
 	// unconfirmed says that Poll has returned records, from firstUnconfirmed on, that may not have been processed.
 	unconfirmed      bool
 	firstUnconfirmed int64
+	// inDoubt says that a transaction with an unknown outcome may have committed sentOffset.
+	inDoubt    bool
+	sentOffset int64
+	// rewoundFrom is where the cursor was when a transaction was last aborted.
+	rewoundFrom int64
+	skipped     bool // ErrOffsetOutOfRange has moved it, which the application has not confirmed
+	unannounced bool // OnAssigned has not returned for it
+	recreated   bool // the member has read an earlier topic of that name
+	revoked     bool // the member no longer has it
 
 	progress *progress // nil until the position is first known
 	stall    stallTimer

@@ -34,6 +34,7 @@ type member struct {
 	stop        context.CancelFunc
 	running     sync.WaitGroup
 	stall       stallTimer // of heartbeats
+	retries     backoff
 
 	mu     sync.Mutex
 	epoch  int32
@@ -103,6 +104,11 @@ func (m *member) run(ctx context.Context) {
 				m.warnOfHeartbeat(err)
 			}
 			interval = m.apply(response, err)
+			if retriable(err) {
+				interval = m.retries.next(m.consumer.client.metadata.current.Load(), time.Now(), err)
+			} else {
+				m.retries = backoff{}
+			}
 		}
 		select {
 		case <-time.After(interval):
@@ -200,6 +206,9 @@ func (m *member) leave(ctx context.Context, epoch int32) {
 func (m *member) close(ctx context.Context) {
 	m.stop()
 	m.running.Wait()
+	if m.consumer.ctx.Err() != nil {
+		return
+	}
 	if m.consumer.config.InstanceID != "" {
 		m.leave(ctx, staticLeaveEpoch)
 	} else {

@@ -121,6 +121,7 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	}
 	p.deliverable = newSignal()
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
+	p.openLedger()
 	p.conns = newPool(p.ctx, c, c.metadata.onPush)
 	if config.Acks == AcksNone {
 		p.conns.onRejected = p.onRejected
@@ -184,6 +185,9 @@ func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result,
 func (p *Producer) produce(ctx context.Context, r *Record, done func(Result, error), awaited bool) error {
 	p.mu.Lock()
 	c, err := p.add(ctx, r, done, awaited)
+	if err == nil && p.txn.ledger != nil {
+		p.txn.ledger.noteRecord(r)
+	}
 	// While a transaction ends, only the records of its own callbacks still belong to it.
 	if err != nil && p.txn.failed == nil && (!p.txn.ending || p.runner.isCaller()) {
 		p.txn.failed = err

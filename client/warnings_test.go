@@ -73,7 +73,7 @@ func TestWarnings(t *testing.T) {
 	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
 	for name, run := range map[string]func(*logFixture){
 		"slow poll": warnsOfSlowPoll, "outage": warnsOfOutage, "deleted topic": warnsOfDeletedTopic,
-		"client closed first": warnsOfFailedClose, "worker": warnsOfWorker,
+		"failed close": warnsOfFailedClose, "worker": warnsOfWorker,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -124,8 +124,10 @@ func warnsOfDeletedTopic(f *logFixture) {
 func warnsOfFailedClose(f *logFixture) {
 	c := f.consumer(client.ConsumerConfig{Group: f.topic})
 	f.read(c, 1)
-	f.Close()
-	f.wantErr(c.Close(f.ctx), client.ErrClosed)
+	f.deaf.Store(true)
+	ctx, cancel := context.WithTimeout(f.ctx, 100*time.Millisecond)
+	defer cancel()
+	f.wantErr(c.Close(ctx), context.DeadlineExceeded)
 	f.awaitLog("cannot commit offsets on close")
 	f.check(c.Close(f.ctx))
 }

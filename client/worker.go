@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -17,8 +17,6 @@ import (
 
 // workerJobsMax bounds Concurrency and Prefetch.
 const workerJobsMax = 100_000
-
-var errPanic = errors.New("panic")
 
 // WorkerConfig configures [Client.Work].
 type WorkerConfig struct {
@@ -32,6 +30,7 @@ type WorkerConfig struct {
 	// workers cannot take them. Default 0.
 	Prefetch int
 	// StopTimeout is how long locked jobs may still run after the context of Work has ended. Default 10 s.
+	// If a handler then ignores its context, Work gives its job back and returns ErrTimeout without waiting for it.
 	StopTimeout time.Duration
 	// Flush, if set, makes the work of finished handlers durable. It runs before each batch of results is sent, so
 	// that many jobs share one fsync. If it fails, Work returns its error and the unsent jobs are retried.
@@ -55,7 +54,9 @@ type worker struct {
 	feeds    sync.WaitGroup
 	settling sync.WaitGroup // tasks whose result is neither confirmed nor given up
 
-	flushing sync.Mutex
+	onErrorHangs atomic.Bool
+
+	flushing waitLock
 	flushErr error // stays, because a later fsync does not repeat the failure
 
 	mu       sync.Mutex
@@ -69,6 +70,7 @@ type worker struct {
 // Work joins a share group and calls handler for each job, until ctx ends or an error such as ErrDenied makes
 // further work impossible. It renews the locks of running jobs and survives broker failures. Delivery is at
 // least once. After ctx has ended, Work finishes the jobs it holds, waits for the brokers to confirm them and returns nil.
+// [Client.Close] stops it in the same way, and it then returns ErrClosed.
 func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler) error {
 	if err := config.normalize(); err != nil || handler == nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRequest, cmp.Or(err, errors.New("the handler is nil")))
@@ -85,23 +87,41 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 	defer disconnect(ErrClosed)
 	w.stopping, w.stop = context.WithCancelCause(ctx)
 	defer w.stop(nil)
-	defer context.AfterFunc(c.ctx, func() { w.fail(ErrClosed) })()
 	var abort context.CancelCauseFunc
 	w.handling, abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(ErrClosed)
-
-	var handlers sync.WaitGroup
-	for range config.Concurrency {
-		handlers.Go(func() { w.handle(handler) })
+	w.flushing = newWaitLock()
+	release, err := c.adopt(func(ctx context.Context) error {
+		w.fail(ErrClosed)
+		select {
+		case <-connected.Done():
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("queue %q: jobs are still running and will be delivered again", config.Group)
+		}
+	})
+	if err != nil {
+		return err
 	}
+	defer release()
+	defer context.AfterFunc(c.ctx, func() {
+		w.fail(ErrClosed)
+		abort(ErrClosed)
+	})()
+	context.AfterFunc(w.stopping, func() {
+		if pause(connected, config.StopTimeout) {
+			abort(ErrClosed)
+			pause(connected, c.config.RetryTimeout)
+			disconnect(ErrTimeout)
+		}
+	})
+
+	handlers := w.startHandlers(handler)
 	w.feeds.Go(w.followLeaders)
 	leave := w.heartbeat()
-
-	defer time.AfterFunc(config.StopTimeout, func() { abort(ErrClosed) }).Stop()
-	defer time.AfterFunc(config.StopTimeout+c.config.RetryTimeout, func() { disconnect(ErrTimeout) }).Stop()
 	w.feeds.Wait()
 	close(w.tasks)
-	handlers.Wait()
+	handlers.wait()
 	w.settling.Wait()
 	leave()
 	w.mu.Lock()
@@ -130,15 +150,38 @@ func (w *worker) fail(err error) {
 
 // flush calls WorkerConfig.Flush, one call at a time.
 func (w *worker) flush() error {
-	w.flushing.Lock()
-	defer w.flushing.Unlock()
-	if w.config.Flush == nil || w.flushErr != nil {
+	if w.config.Flush == nil {
+		return nil
+	}
+	w.flushing.lock()
+	defer w.flushing.release()
+	if w.flushErr != nil {
 		return w.flushErr
 	}
-	if w.flushErr = w.config.Flush(); w.flushErr != nil {
-		w.fail(w.flushErr)
+	returned, err := awaitGuarded(w.conns.ctx, startGuarded(w.config.Flush))
+	if !returned {
+		err = fmt.Errorf("%w: WorkerConfig.Flush has not returned", ErrTimeout)
 	}
-	return w.flushErr
+	if w.flushErr = err; err != nil {
+		w.fail(err)
+	}
+	return err
+}
+
+// callOnError survives a panic. Once a call has outlasted the connections, it makes no more.
+func (w *worker) callOnError(reported error) {
+	if w.onErrorHangs.Load() {
+		return
+	}
+	returned, err := awaitGuarded(w.conns.ctx, startGuarded(func() error {
+		w.config.OnError(reported)
+		return nil
+	}))
+	if !returned {
+		w.onErrorHangs.Store(true)
+	} else if err != nil {
+		w.client.log.warn("worker's OnError panicked", "queue", w.config.Group, "error", err)
+	}
 }
 
 // report has a log message for each kind of error, so that the rate limit of one does not hide another.
@@ -147,7 +190,7 @@ func (w *worker) report(err error) {
 	_, ofJob := errors.AsType[*JobError](err)
 	switch {
 	case w.config.OnError != nil:
-		w.config.OnError(fmt.Errorf("queue %q: %w", group, err))
+		w.callOnError(fmt.Errorf("queue %q: %w", group, err))
 	case errors.Is(err, errPanic):
 		log.warn("job handler panicked", "queue", group, "error", err)
 	case ofJob:
@@ -163,11 +206,16 @@ func (w *worker) heartbeat() (leave func()) {
 	request := &wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: rand.Text()}, Topics: w.config.Topics}
 	heard := time.Now()
 	var leaderless stallTimer
+	var retries backoff
 	for interval := time.Duration(0); pause(w.stopping, interval); {
 		var response wire.Assignment
-		interval = retryBackoff
-		switch err := to.call(w.stopping, wire.KindQueueHeartbeat, request, &response); {
+		err := to.call(w.stopping, wire.KindQueueHeartbeat, request, &response)
+		if err != nil {
+			interval = retries.next(w.client.metadata.current.Load(), time.Now(), err)
+		}
+		switch {
 		case err == nil:
+			retries = backoff{}
 			request.Member.Epoch, heard = response.Epoch, time.Now()
 			interval = min(max(time.Duration(response.IntervalMillis)*time.Millisecond, retryBackoff), heartbeatIntervalMax)
 			w.mu.Lock()
@@ -246,35 +294,4 @@ func (w *worker) route() *snapshot {
 func (w *worker) wakeFeeds() {
 	close(w.changed)
 	w.changed = make(chan struct{})
-}
-
-// handle runs tasks until there are no more.
-func (w *worker) handle(handler Handler) {
-	for t := range w.tasks {
-		if t.ctx.Err() == nil {
-			t.finish(t.run(handler))
-		} else {
-			t.finish(RetryAfter(0, errors.New("the worker stopped before the job began")))
-		}
-		w.mu.Lock()
-		w.open--
-		w.wakeFeeds()
-		w.mu.Unlock()
-	}
-}
-
-// run makes a panic fail only its own job. A crash would cost every locked job an attempt, without a back-off.
-func (t *task) run(handler Handler) (result error) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			result = fmt.Errorf("%w: %v", errPanic, cause)
-			t.report(fmt.Errorf("%w\n%s", result, debug.Stack()))
-		}
-		if counters := &t.lease.worker.client.counters; result == nil {
-			counters.jobsSucceeded.Add(1)
-		} else {
-			counters.jobsFailed.Add(1)
-		}
-	}()
-	return handler(t.ctx, t.job)
 }

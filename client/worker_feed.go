@@ -38,6 +38,7 @@ func (w *worker) demand(address string) demand {
 func (w *worker) feed(address string) {
 	var locks *lease
 	var stall stallTimer
+	var retries backoff
 	for w.stopping.Err() == nil {
 		d := w.demand(address)
 		if d.jobs == 0 {
@@ -56,16 +57,23 @@ func (w *worker) feed(address string) {
 			locks = newLease(w, conn)
 		}
 		response, err := w.acquire(locks.conn, d)
-		if cause := retriedError(response, err); cause == nil {
+		var delay time.Duration
+		if err != nil {
+			delay = w.backoffAfter(err)
+		} else {
+			delay = w.dispatch(locks, response)
+		}
+		cause := retriedError(response, err)
+		if cause == nil {
 			stall = stallTimer{}
 		} else if stall.failed(time.Now(), w.client.config.RetryTimeout) {
 			w.report(fmt.Errorf("still trying to get jobs from %s: %w", address, cause))
 		}
-		if err != nil {
-			pause(w.stopping, w.backoffAfter(err))
-		} else {
-			pause(w.stopping, w.dispatch(locks, response))
+		if delay == 0 {
+			retries = backoff{}
+			continue
 		}
+		pause(w.stopping, max(delay, retries.next(w.client.metadata.current.Load(), time.Now(), cause)))
 	}
 }
 
