@@ -2,7 +2,7 @@ package group
 
 // What is held costs about this much beside the text that comes with it. It needs to be right within a factor of two: the bound
 // is there so that no client can fill the broker's memory, and not to fill it to the last byte. Empty groups are the
-// exception, see docs/operating/limits.md: counting more for them would make an upgrade reject clients under an unchanged limit.
+// exception, see docs/internals/limits.md: counting more for them would make an upgrade reject clients under an unchanged limit.
 const (
 	groupHeldBytes  = 512
 	memberHeldBytes = 768

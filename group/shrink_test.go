@@ -41,7 +41,7 @@ func TestAbandonedGroupsShrinkAndStillWork(t *testing.T) {
 		after := heap() - base
 		t.Logf("%s: %d bytes of heap per group, then %d; %d counted", protocol, before, after, r.machine.HeldBytes()/groups)
 		if counted := r.machine.HeldBytes() / groups; after > before*4/5 || counted > 600 || before > counted+2100 || after > counted+800 {
-			t.Errorf("%s: that exceeds the figures in docs/operating/limits.md", protocol)
+			t.Errorf("%s: that exceeds the figures in docs/internals/limits.md", protocol)
 		}
 		visit(r, "group-0")
 		if got := r.offset("group-0", "orders"); got != 1 {
