@@ -15,7 +15,7 @@ import (
 	"ringlog/record"
 )
 
-// The kinds of conditions. docs/operating/performance.md has the rule of each.
+// The kinds of conditions. docs/operating/performance.md describes each.
 const (
 	UnderReplicated perf.ConditionKind = "under-replicated"
 	LeaderChanged   perf.ConditionKind = "leader-changed"

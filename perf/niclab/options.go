@@ -1,5 +1,5 @@
 // Package niclab measures brokers on limited links and volumes, on one Linux machine, and compares
-// them with the predictions of ringlog plan. docs/operating/performance.md describes the method.
+// them with the predictions of ringlog plan. docs/internals/performance.md describes the method.
 //
 // A command calls Options.Prepare, Options.Isolate and Run, in that order.
 //

@@ -1,5 +1,5 @@
 // Package scale runs one workload on temporary brokers with different shard counts, and finds the
-// stage that limits throughput. It backs ringlog perf scale; docs/operating/performance.md describes the method.
+// stage that limits throughput. It backs ringlog perf scale; docs/internals/performance.md describes the method.
 //
 // This package is implementation, and can change in any release.
 package scale

@@ -1,5 +1,5 @@
 // Command niclab runs the lab of ringlog perf nic on a larger matrix, with iperf3
-// and TCP statistics. docs/operating/performance.md describes the method.
+// and TCP statistics. docs/internals/performance.md describes the method.
 //
 // A second table of the report has retransmissions and shaper drops for the clients and each broker, and the median
 // congestion window, pacing rate and round-trip time of their sending connections. results.json has every TCP counter
