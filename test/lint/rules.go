@@ -30,6 +30,7 @@ var rules = []Rule{
 	{"unfinished", checkUnfinished},
 	{"dependencies", checkDependencies},
 	{"links", checkLinks},
+	{"present", checkPresent},
 	{"logs", checkLogs},
 	{"references", checkReferences},
 }
