@@ -10,6 +10,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -175,7 +176,7 @@ func (s *Consumer) noteCommitted(targets commitTargets) {
 			c.polled, c.firstPolled = offset < c.next.value, offset
 		}
 	}
-	if transactional && len(s.cursorsWhere(func(c *cursor) bool { return c.polled })) == 0 {
+	if !slices.ContainsFunc(s.cursors, func(c *cursor) bool { return c.polled && c.committed < c.next.value }) {
 		s.input.clear()
 	}
 }

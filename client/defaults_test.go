@@ -271,6 +271,7 @@ func startWithPendingOffsets(f *fixture) {
 	f.read(c, 1)
 	f.read(closed, 1)
 	f.check(closed.Close(f.ctx))
+	f.send(p, 1, 2)
 	f.wantErr(p.CommitTransaction(f.ctx, c, closed), client.ErrClosed)
 	f.check(c.Close(f.ctx))
 

@@ -168,11 +168,8 @@ func (w *worker) flush() error {
 	return err
 }
 
-// callOnError survives a panic. Once a call has outlasted the connections, it makes no more.
+// callOnError survives a panic. Once a call has outlasted the connections, further errors are logged.
 func (w *worker) callOnError(reported error) {
-	if w.onErrorHangs.Load() {
-		return
-	}
 	returned, err := awaitGuarded(w.conns.ctx, startGuarded(func() error {
 		w.config.OnError(reported)
 		return nil
@@ -189,7 +186,7 @@ func (w *worker) report(err error) {
 	group, log := w.config.Group, &w.client.log
 	_, ofJob := errors.AsType[*JobError](err)
 	switch {
-	case w.config.OnError != nil:
+	case w.config.OnError != nil && !w.onErrorHangs.Load():
 		w.callOnError(fmt.Errorf("queue %q: %w", group, err))
 	case errors.Is(err, errPanic):
 		log.warn("job handler panicked", "queue", group, "error", err)

@@ -1,0 +1,262 @@
+package client_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/client"
+	"ringlog/test/kit/ringlogtest"
+)
+
+const copiedRecords = 3
+
+// copier is a program that copies f.topic to out, one record per Poll.
+type copier struct {
+	*fixture
+	address, out string
+	consumer     *client.Consumer
+	producer     *client.Producer
+	spare        *client.Producer
+	polled       []client.Record
+}
+
+func (c *copier) newProducer(suffix string) *client.Producer {
+	return c.fixture.producer(client.ProducerConfig{TransactionalID: c.topic + suffix})
+}
+
+func (c *copier) write(p *client.Producer, r client.Record) {
+	r.Topic = c.out
+	_, err := p.Produce(c.ctx, r)
+	c.check(err)
+}
+
+func (c *copier) step(step string) {
+	at := client.TopicPartition{Topic: c.topic}
+	switch step {
+	case "poll":
+		c.polled = append(c.polled, c.read(c.consumer, 1)...)
+	case "send":
+		c.write(c.producer, c.polled[len(c.polled)-1])
+	case "send-all":
+		for _, r := range c.polled {
+			c.write(c.producer, r)
+		}
+	case "commit":
+		c.check(c.producer.CommitTransaction(c.ctx, c.consumer))
+		c.polled = nil
+	case "commit-fails":
+		c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrTransactionState)
+	case "commit-output":
+		c.check(c.producer.CommitTransaction(c.ctx))
+	case "abort":
+		c.check(c.producer.AbortTransaction(c.ctx))
+	case "rewind":
+		c.check(c.producer.AbortTransaction(c.ctx, c.consumer))
+		c.polled = nil
+	case "close":
+		c.check(c.producer.Close(c.ctx))
+	case "same-id":
+		c.producer = c.newProducer("")
+	case "other-id":
+		c.producer = c.newProducer("-other")
+	case "swap":
+		c.producer, c.spare = c.spare, c.producer
+	case "other-client":
+		other := newFixture(c.TB, c.kafka, quietConfig(c.address), client.TopicConfig{Partitions: 1})
+		c.producer = other.producer(client.ProducerConfig{TransactionalID: c.topic})
+	case "unrelated-write":
+		c.write(c.spare, c.numbered(99))
+	case "unrelated-abort":
+		c.check(c.spare.AbortTransaction(c.ctx))
+	case "plain-commit":
+		c.check(c.consumer.Commit(c.ctx))
+	case "plain-commit-fails":
+		c.wantErr(c.consumer.Commit(c.ctx), client.ErrTransactionState)
+	case "commit-offsets-fails":
+		offsets := map[client.TopicPartition]int64{at: copiedRecords}
+		c.wantErr(c.consumer.CommitOffsets(c.ctx, offsets), client.ErrTransactionState)
+	case "seek-1":
+		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(1)))
+	case "seek-0":
+		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(0)))
+	case "assigned":
+		c.step("poll")
+		c.step("rewind")
+	default:
+		c.Fatalf("unknown step %q", step)
+	}
+}
+
+// finish copies the rest, and checks that the output has each record once.
+func (c *copier) finish() {
+	for {
+		offsets, err := c.CommittedOffsets(c.ctx, c.topic, c.topic)
+		c.check(err)
+		if offsets[0] == copiedRecords {
+			break
+		}
+		for _, step := range []string{"poll", "send", "commit"} {
+			c.step(step)
+		}
+	}
+	c.write(c.fixture.producer(client.ProducerConfig{}), c.numbered(copiedRecords))
+	out, err := c.NewConsumer(c.ctx, client.ConsumerConfig{Topics: []string{c.out}})
+	c.check(err)
+	var all []client.Record
+	for len(all) == 0 || string(all[len(all)-1].Key) != string(c.numbered(copiedRecords).Key) {
+		all = append(all, c.read(out, 1)...)
+	}
+	c.wantNumbers(all, 0, copiedRecords+1)
+}
+
+func quietConfig(address string) client.Config {
+	return client.Config{Brokers: []string{address}, Logger: slog.New(slog.DiscardHandler)}
+}
+
+func newCopier(t *testing.T, kafka, address string) *copier {
+	f := newFixture(t, kafka, quietConfig(address), client.TopicConfig{Partitions: 1})
+	c := &copier{fixture: f, address: address, out: f.topic + "-out"}
+	f.check(f.CreateTopic(f.ctx, c.out, client.TopicConfig{Partitions: 1}))
+	f.sendTo(client.TopicPartition{Topic: f.topic}, 0, copiedRecords)
+	c.producer, c.spare = c.newProducer(""), c.newProducer("-spare")
+	c.consumer = f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true, MaxPollRecords: 1})
+	return c
+}
+
+// The programs run one at a time, because each would be an unrelated producer for the others.
+func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	for _, program := range []string{
+		// Mistakes.
+		"poll send close same-id poll send commit-fails rewind",
+		"poll send close poll other-id send commit-fails rewind",
+		"poll send close same-id commit-fails rewind",
+		"poll send same-id poll send commit-fails rewind",
+		"poll send other-client poll send commit-fails rewind",
+		"poll send other-id poll send commit-fails rewind same-id",
+		"poll send abort swap poll send commit-fails rewind",
+		"poll send abort poll send abort send commit-fails rewind",
+		"poll send poll abort send commit-fails rewind",
+		"poll send abort commit-fails commit-output poll send commit-fails rewind",
+		"poll send abort poll send commit-fails abort send commit-fails rewind",
+		"assigned poll send swap send commit-fails rewind swap abort",
+		"assigned poll send plain-commit-fails abort plain-commit-fails commit-offsets-fails rewind commit-offsets-fails",
+		"assigned poll send close same-id poll plain-commit-fails rewind",
+		"assigned seek-1 poll seek-0 poll send rewind",
+		// Correct programs.
+		"poll send abort send commit",
+		"poll send abort send abort send commit",
+		"poll send poll send abort send-all commit",
+		"poll send close same-id send commit",
+		"poll send same-id send commit",
+		"poll send close other-id send commit",
+		"poll poll close same-id send-all commit",
+		"assigned poll close poll same-id send-all commit",
+		"assigned poll send abort send commit-output plain-commit poll send commit",
+		"poll unrelated-write unrelated-abort send poll send commit",
+		"poll unrelated-write poll send-all commit unrelated-abort",
+		"assigned poll unrelated-write unrelated-abort poll send-all commit",
+		"poll send commit-output unrelated-write unrelated-abort plain-commit",
+	} {
+		t.Run(program, func(t *testing.T) {
+			c := newCopier(t, broker.Address, address)
+			for step := range strings.FieldsSeq(program) {
+				c.step(step)
+			}
+			c.finish()
+		})
+	}
+	for name, run := range map[string]func(*copier){
+		"lost commit": commitWithUnknownOutcome, "timeout": transactionTimesOut, "fenced": replacedProducerCannotAbort,
+		"automatic commits": automaticCommitsStopAtAbortedOutput,
+	} {
+		t.Run(name, func(t *testing.T) { run(newCopier(t, broker.Address, address)) })
+	}
+}
+
+// The producer's Client is cut off and closed after the offsets are sent, once before and once after the commit.
+func commitWithUnknownOutcome(c *copier) {
+	for _, committed := range []bool{false, true} {
+		other := newFixture(c.TB, c.kafka, quietConfig(c.address), client.TopicConfig{Partitions: 1})
+		c.producer = other.producer(client.ProducerConfig{TransactionalID: c.topic})
+		c.step("poll")
+		c.step("send")
+		ctx, cancel := context.WithCancel(c.ctx)
+		failed := make(chan error)
+		if committed {
+			other.held.Lock()
+			go func() { failed <- c.producer.CommitTransaction(ctx, c.consumer) }()
+			c.awaitCommitted(c.topic, 1)
+		} else {
+			closed := c.fixture.consumer(client.ConsumerConfig{Group: c.topic + "-closed", ManualCommit: true})
+			c.read(closed, 1)
+			c.check(closed.Close(c.ctx))
+			c.wantErr(c.producer.CommitTransaction(ctx, c.consumer, closed), client.ErrClosed)
+			other.held.Lock()
+			go func() { failed <- context.Canceled }()
+		}
+		cancel()
+		c.wantErr(<-failed, context.Canceled)
+		_, err := c.consumer.Poll(c.ctx)
+		c.wantErr(err, client.ErrTransactionState)
+		c.wantErr(c.spare.CommitTransaction(c.ctx, c.consumer), client.ErrTransactionState)
+		other.deaf.Store(true)
+		other.held.Unlock()
+		ctx, cancel = context.WithTimeout(c.ctx, 10*time.Millisecond)
+		c.wantErr(c.producer.Close(ctx), context.DeadlineExceeded)
+		cancel()
+		c.step("same-id")
+	}
+	c.finish()
+}
+
+func (f *fixture) awaitCommitted(group string, want int64) {
+	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+		offsets, err := f.CommittedOffsets(f.ctx, group, f.topic)
+		f.check(err)
+		if offsets[0] == want {
+			return
+		}
+	}
+}
+
+func transactionTimesOut(c *copier) {
+	c.producer = c.fixture.producer(client.ProducerConfig{TransactionalID: c.topic, TransactionTimeout: 100 * time.Millisecond})
+	c.step("poll")
+	var err error
+	for tick := time.Tick(50 * time.Millisecond); err == nil; <-tick {
+		_, err = c.producer.Produce(c.ctx, client.Record{Topic: c.out})
+	}
+	c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrProducerFenced)
+	c.step("rewind")
+	c.step("same-id")
+	c.finish()
+}
+
+func replacedProducerCannotAbort(c *copier) {
+	c.step("poll")
+	c.step("send")
+	old := c.producer
+	c.step("same-id")
+	c.wantErr(old.CommitTransaction(c.ctx, c.consumer), client.ErrProducerFenced)
+	c.wantErr(old.AbortTransaction(c.ctx, c.consumer), client.ErrProducerFenced)
+	_, err := c.consumer.Poll(c.ctx)
+	c.wantErr(err, client.ErrTransactionState)
+	c.wantErr(old.Close(c.ctx), client.ErrProducerFenced)
+	c.finish()
+}
+
+func automaticCommitsStopAtAbortedOutput(c *copier) {
+	c.consumer = c.fixture.consumer(client.ConsumerConfig{Group: c.topic + "-automatic", MaxPollRecords: 1})
+	c.step("poll")
+	c.step("send")
+	c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrInvalidRequest)
+	c.step("abort")
+	c.step("poll")
+	c.wantErr(c.consumer.Close(c.ctx), client.ErrTransactionState)
+	c.wantCommitted(c.topic+"-automatic", -1)
+}
