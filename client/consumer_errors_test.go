@@ -20,6 +20,7 @@ type faultyBroker struct {
 	partitionCode atomic.Int32 // for offset 1 of partition 0
 	heartbeatCode atomic.Int32
 	committedCode atomic.Int32
+	leaderEpoch   atomic.Int32 // also of the records from offset 1 on
 	groupGone     atomic.Bool  // until the next member joins
 	requests      atomic.Int64 // other than pings
 }
@@ -72,7 +73,7 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		_ = codec.Decode(request.body, &check)
 		ends := make([]wire.EpochEnd, len(check.Partitions))
 		for i := range ends {
-			ends[i].Offset = -1
+			ends[i] = wire.EpochEnd{LeaderEpoch: b.leaderEpoch.Load(), Offset: -1}
 		}
 		response = &wire.EpochEnds{Ends: ends}
 	case wire.KindSubscribeV2:
@@ -104,6 +105,7 @@ func (b *faultyBroker) push(id uint32, index int32, from wire.Position, out chan
 		builder.Append(0, nil, []byte("v"))
 		batch, _ := builder.Build()
 		batch.SetBaseOffset(offset)
+		batch.SetLeaderEpoch(b.leaderEpoch.Load() * int32(min(offset, 1)))
 		section.Bytes = int32(len(batch))
 		frame := append(new(wire.Codec).AppendFrame(nil, header, &section), batch...)
 		header.Length = len(frame)
@@ -234,6 +236,25 @@ func TestCommitToALostGroupIsFenced(t *testing.T) {
 		}
 		if records, _ := pollFor(t, s, 3*time.Second, nil); records != 3 {
 			t.Errorf("%d records were repeated", records)
+		}
+	})
+}
+
+func TestRestoreToALowerEpochIsADivergence(t *testing.T) {
+	prepare := func(b *faultyBroker) { b.leaderEpoch.Store(5) }
+	withFaultyBroker(t, ConsumerConfig{Group: "g", ManualCommit: true}, prepare, func(t *testing.T, b *faultyBroker, s *Consumer) {
+		pollFor(t, s, time.Second, nil)
+		b.leaderEpoch.Store(2)
+		s.feeds["a"].conn.fail(errors.New("restored"))
+		pollFor(t, s, 5*time.Second, nil) // the leader may only be behind
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := s.Poll(ctx)
+		if lost, ok := errors.AsType[*DivergenceError](err); !ok || *lost != (DivergenceError{Offset: 1, Position: 3}) || !errors.Is(err, ErrOffsetOutOfRange) {
+			t.Fatalf("got error %v", err)
+		}
+		if records, _ := pollFor(t, s, time.Minute, nil); records != 2 {
+			t.Errorf("%d records were read again", records)
 		}
 	})
 }

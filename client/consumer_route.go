@@ -106,13 +106,32 @@ func (s *Consumer) finishCheck(c *cursor) {
 		s.suspend(c, end.Code)
 		return
 	}
+	if kept, lostFrom := c.history.upTo(end.LeaderEpoch, c.next.value); lostFrom < c.next.value {
+		s.followOlderLeader(c, kept, lostFrom)
+		return
+	}
+	c.olderLeader = stallTimer{}
 	c.route.state, c.route.check, c.route.LeaderEpoch = routeLeader, nil, end.LeaderEpoch
 	if shared := c.history.sharedUntil(c.next.value, end); shared < c.next.value {
-		s.errs = append(s.errs, &PartitionError{c.TopicPartition, &DivergenceError{Offset: shared, Position: c.next.value}})
-		c.moveTo(shared)
+		s.diverge(c, shared)
 		c.history.note(end.Epoch, shared)
-		c.firstPolled = min(c.firstPolled, shared)
 	}
+}
+
+func (s *Consumer) diverge(c *cursor, shared int64) {
+	s.errs = append(s.errs, &PartitionError{c.TopicPartition, &DivergenceError{Offset: shared, Position: c.next.value}})
+	c.moveTo(shared)
+	c.firstPolled, c.rewoundFrom = min(c.firstPolled, shared), 0
+}
+
+// followOlderLeader handles a leader whose epoch is below that of records that were read. It may not have heard of its
+// successors yet. If it stays that way, the cluster was restored to a time before those records.
+func (s *Consumer) followOlderLeader(c *cursor, kept epochHistory, lostFrom int64) {
+	if c.olderLeader.failed(time.Now(), s.client.config.BrokerTimeout) {
+		s.diverge(c, lostFrom)
+		c.history = kept // for the next check
+	}
+	s.suspend(c, wire.CodeNotLeader)
 }
 
 // redirect moves a cursor to the follower that its leader has named.

@@ -38,9 +38,10 @@ type cursor struct {
 	recreated   bool // the member has read an earlier topic of that name
 	revoked     bool // the member no longer has it
 
-	progress *progress // nil until the position is first known
-	stall    stallTimer
-	lastErr  error // why the partition last lost its feed
+	progress    *progress // nil until the position is first known
+	stall       stallTimer
+	olderLeader stallTimer // of checks that found a leader with an epoch below that of history
+	lastErr     error      // why the partition last lost its feed
 }
 
 func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
