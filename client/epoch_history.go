@@ -1,10 +1,6 @@
 package client
 
-import (
-	"slices"
-
-	wire "ringlog/internal/nativewire"
-)
+import wire "ringlog/internal/nativewire"
 
 // epochHistory has the most recent leader epochs of the records that a consumer has read. Two logs are equal up to a
 // record that has the same offset and epoch in both (KIP-320). The zero value is empty.
@@ -49,13 +45,13 @@ func (h *epochHistory) sharedUntil(position int64, end wire.EpochEnd) int64 {
 
 // upTo returns the history without the epochs after the given one, and the offset at which those began, or position.
 func (h *epochHistory) upTo(epoch int32, position int64) (kept epochHistory, end int64) {
-	for _, start := range slices.Backward(h.starts[:h.count]) {
-		if start.epoch > epoch {
-			return kept, min(position, start.offset)
-		}
-		kept.note(start.epoch, start.offset)
+	kept, end = *h, position
+	for kept.count > 0 && kept.latest() > epoch {
+		end = min(end, kept.starts[0].offset)
+		copy(kept.starts[:], kept.starts[1:])
+		kept.count--
 	}
-	return kept, position
+	return kept, end
 }
 
 // historyBefore returns the epoch of the record before offset, as a history that is empty if that is not known.
