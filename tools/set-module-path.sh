@@ -38,8 +38,6 @@ git grep -zlF "$OLD" -- '*.go' '*go.mod' '*.md' '*.sh' Makefile Dockerfile test/
   s{(?<=module )$old(?=\n|\\n)|(?<=\s)$old(?= v0\.0\.0| =>)}{$new}g;
   if ($ARGV =~ /\.md$/) {
     s{go mod edit -require[ =]$old\@\S+ -replace[ =]$old=[^\s`]+|go get $old\@latest}{go get $new\@latest}g;
-    s{The module path is `$old`[^.]*\.\s+}{}g;
-    s{Point your module at a checkout}{Add it to your module}g;
     s{point it at a checkout}{add the dependency}g;
   }
 '

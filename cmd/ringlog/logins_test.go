@@ -12,15 +12,20 @@ import (
 	"ringlog/test/kit/ringlogtest"
 )
 
-// securityGuideBlock returns the first block of code in the security guide that contains text.
+// securityGuideBlock returns the first block of code that contains text, in the security guide or the lockout recipe.
 func securityGuideBlock(t *testing.T, text string) string {
-	page, err := os.ReadFile("../../docs/guide/security.md")
-	for _, block := range fencedCode.FindAllStringSubmatch(string(page), -1) {
-		if strings.Contains(block[2], text) {
-			return block[2]
+	for _, name := range []string{"guide/security.md", "operating/lockout.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, block := range fencedCode.FindAllStringSubmatch(string(page), -1) {
+			if strings.Contains(block[2], text) {
+				return block[2]
+			}
 		}
 	}
-	t.Fatalf("no block has %q: %v", text, err)
+	t.Fatalf("no block has %q", text)
 	return ""
 }
 
@@ -33,7 +38,7 @@ func TestLockoutRecipeAndClientFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	node, other := cluster.Nodes[1], cluster.Nodes[2] // with different passwords; at least one is not the controller
-	for _, setting := range regexp.MustCompile(`(?m)^"(.*)" = .(.*).$`).FindAllStringSubmatch(securityGuideBlock(t, "user_admin"), -1) {
+	for _, setting := range regexp.MustCompile(`(?m)^ *"(.*)" = .(.*).$`).FindAllStringSubmatch(securityGuideBlock(t, "user_admin"), -1) {
 		node.Argv = append(node.Argv, "--set", setting[1]+"="+setting[2])
 		other.Argv = append(other.Argv, "--set", setting[1]+"="+strings.Replace(setting[2], "TEMPORARY", "OTHER", 1))
 	}

@@ -3,6 +3,7 @@ package lint
 import (
 	"fmt"
 	"io/fs"
+	"iter"
 	"path"
 	"regexp"
 	"slices"
@@ -124,6 +125,18 @@ var (
 	notInSlug   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
+// proseLines yields a page's lines with their numbers. The lines of fenced code are empty.
+func proseLines(page *File) iter.Seq2[int, string] {
+	prose := codeFence.ReplaceAllStringFunc(string(page.Source), func(code string) string { return strings.Repeat("\n", strings.Count(code, "\n")) })
+	return func(yield func(int, string) bool) {
+		for i, line := range strings.Split(prose, "\n") {
+			if !yield(i+1, line) {
+				return
+			}
+		}
+	}
+}
+
 // checkLinks follows every relative link of every page, headings included.
 func checkLinks(t *Tree) (findings []Finding) {
 	anchors := map[*File][]string{}
@@ -131,10 +144,7 @@ func checkLinks(t *Tree) (findings []Finding) {
 		if path.Ext(f.Path) != ".md" || inTestdata(f.Path) {
 			continue
 		}
-		number := 0
-		prose := codeFence.ReplaceAllStringFunc(string(f.Source), func(code string) string { return strings.Repeat("\n", strings.Count(code, "\n")) })
-		for line := range strings.Lines(prose) {
-			number++
+		for number, line := range proseLines(f) {
 			for _, link := range pageLink.FindAllStringSubmatch(line, -1) {
 				if breach := t.follow(f, link[1], anchors); breach != "" {
 					findings = append(findings, Finding{Path: f.Path, Line: number, Breach: breach, Remedy: "mend the link"})

@@ -31,6 +31,7 @@ var rules = []Rule{
 	{"dependencies", checkDependencies},
 	{"links", checkLinks},
 	{"present", checkPresent},
+	{"paths", checkPaths},
 	{"logs", checkLogs},
 	{"references", checkReferences},
 }

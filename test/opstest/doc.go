@@ -1,2 +1,2 @@
-// Package opstest runs the procedures of docs/guide/cluster.md against real broker processes.
+// Package opstest runs the guide and the procedures of docs/operating against real broker processes.
 package opstest

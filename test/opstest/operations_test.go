@@ -79,7 +79,7 @@ func TestRunbookUpgradeReleasedDirectory(t *testing.T) {
 		must(t, n.Launch())
 	}
 	s.eventually("cluster voters", "Voters: 1, 2, 3")
-	s.block("cluster.md#turn-a-single-broker-into-a-cluster", first).run("Done")
+	s.block("nodes.md#turn-a-single-broker-into-a-cluster", first).run("Done")
 	must(t, first.Stop())
 	verify()
 	s.run("consume orders -p 0 --until end --json", records)

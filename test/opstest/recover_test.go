@@ -157,7 +157,7 @@ func TestRunbookRecoveredCopyNeverDialsTheOriginal(t *testing.T) {
 	}
 	rehearsal.fails(rehearsal.recoverArgv(survivor), "accepts connections")
 	dialed.Store(0)
-	rehearsal.block("cluster.md#copies-and-new-addresses", survivor, "./backup", survivor.DataDir).run("")
+	rehearsal.block("nodes.md#copies-and-new-addresses", survivor, "./backup", survivor.DataDir).run("")
 	must(t, survivor.Start(t.Context()))
 	rehearsal.eventually("cluster status", "fenced")
 	must(t, rehearsal.Start(t.Context()))

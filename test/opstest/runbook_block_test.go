@@ -158,16 +158,6 @@ func (b *block) serve(nodes ...*devcluster.Node) *block {
 	return b
 }
 
-// restartService stands in for the service manager.
-func (b *block) restartService() {
-	t := b.site.t
-	if command := b.next(); command != "sudo systemctl restart ringlog" {
-		t.Fatalf("%s: %q does not restart the service", b.name, command)
-	}
-	must(t, b.host.Stop())
-	must(t, b.host.Start(t.Context()))
-}
-
 // expectLines checks a file that a command has written to its working directory.
 func (b *block) expectLines(name string, want int) {
 	b.site.t.Helper()

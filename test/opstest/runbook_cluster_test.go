@@ -22,22 +22,23 @@ func TestRunbookFoundGrowAndShrink(t *testing.T) {
 	t.Cleanup(all.Kill)
 	s := &site{Cluster: &devcluster.Cluster{Nodes: all.Nodes[:3]}, t: t}
 	first, fourth, fifth := all.Nodes[0], all.Nodes[3], all.Nodes[4]
-	s.block("cluster.md#start-on-three-hosts", first).serve(s.Nodes...)
+	for _, n := range all.Nodes {
+		n.Argv = append(n.Argv, peersOf(s.Nodes...)...)
+	}
 	must(t, s.Start(t.Context()))
 	s.run("topic create orders -p 4", "")
 	s.awaitReplicas(map[string]int{"orders": 3})
 	verify := s.load("orders")
 
-	b := s.block("cluster.md#add-a-broker", fourth, hostNames("log", all.Nodes)...).serve(fourth)
 	must(t, fourth.Start(t.Context()))
-	b.run("to move").run("Done")
+	s.run("cluster balance", "to move")
+	s.run("cluster balance --execute --throttle 50MiB", "Done")
 	if moved := s.replicasOn(s.client(), fourth.ID, fourth.DataDir); len(moved) != 3 {
 		t.Errorf("the new broker has %v, want 3 of the 12 replicas", moved)
 	}
-	fifth.Argv = append(fifth.Argv, peersOf(s.Nodes...)...)
 	must(t, fifth.Start(t.Context()))
-	s.block("cluster.md#change-the-voters", first).run("Voters: 1, 2, 3, 4, 5 ").run("Voters: 1, 2, 3 ").run("Voters: 1, 2, 4 ")
-	s.block("cluster.md#remove-or-replace-a-broker", first).run("was removed")
+	s.block("nodes.md#change-the-voters", first).run("Voters: 1, 2, 3, 4, 5 ").run("Voters: 1, 2, 3 ").run("Voters: 1, 2, 4 ")
+	s.run("cluster decommission 4", "was removed")
 	s.eventually("cluster voters", "tolerates 1 failure")
 	s.eventually("cluster status", "is healthy")
 	verify()

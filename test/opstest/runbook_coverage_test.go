@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var runbookPages = []string{"recovery.md", "disks.md", "salvage.md", "tiering.md", "cluster.md", "controllers.md", "migrating.md",
+var runbookPages = []string{"recovery.md", "disks.md", "salvage.md", "tiering.md", "nodes.md", "controllers.md",
 	"region-failover.md", "expiry.md", "transactions.md", "troubleshooting.md", "upgrade.md"}
 
 // javaBlock needs Kafka's tools, so package clienttest runs it.

@@ -81,7 +81,7 @@ func TestRunbookCorruptMetadata(t *testing.T) {
 	s.fill("orders", 30, 1)
 	s.corruptMetadata(n)
 	s.fails(n.Argv, "metadata is corrupt")
-	s.block("cluster.md#replace-a-disk", n).run("")
+	s.block("nodes.md#replace-a-disk", n).run("")
 	must(t, n.Start(t.Context()))
 	s.eventually("cluster status", "is healthy")
 

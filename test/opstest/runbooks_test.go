@@ -13,7 +13,9 @@ func TestRunbookRollingRestart(t *testing.T) {
 	s.run("topic create orders -p 3", "")
 	verify := s.load("orders")
 	for _, n := range s.Nodes {
-		s.block("cluster.md#rolling-restart", n).run("safe to stop").restartService()
+		awaitProbe(t, n, "/restartz", 200, "safe to stop")
+		must(t, n.Stop())
+		must(t, n.Start(t.Context()))
 	}
 	s.eventually("cluster status", "is healthy")
 	s.eventually("cluster elect", "No election is needed")

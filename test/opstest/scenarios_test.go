@@ -37,7 +37,7 @@ func TestRunbookConsumerDetectsAnUncleanElection(t *testing.T) {
 	must(t, last.Err())
 	must(t, s.spare.Stop())
 	must(t, s.Nodes[2].Start(t.Context()))
-	s.block("cluster.md#recover-an-offline-partition", s.Nodes[0]).run("may be lost")
+	s.block("nodes.md#recover-an-offline-partition", s.Nodes[0]).run("may be lost")
 	s.fill("orders", 10, 1)
 	err := s.pollOrders(t, kgo.NewOffset().At(10).WithEpoch(last.Records()[0].LeaderEpoch)).Err()
 	if loss, ok := errors.AsType[*kgo.ErrDataLoss](err); !ok || loss.ResetTo != 5 {
