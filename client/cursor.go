@@ -84,7 +84,11 @@ func applyPositions(cursors []*cursor, response *wire.Positions, apply func(c *c
 }
 
 // resolve makes one attempt to turn the cursors' positions into offsets.
-func (c *Client) resolve(ctx context.Context, cursors []*cursor) (first error) {
+func (c *Client) resolve(ctx context.Context, cursors []*cursor) error {
+	return c.resolveWith(ctx, c.config.isolation(), cursors)
+}
+
+func (c *Client) resolveWith(ctx context.Context, isolation uint8, cursors []*cursor) (first error) {
 	view, byLeader := c.metadata.current.Load(), map[string][]*cursor{}
 	for _, cur := range cursors {
 		if !cur.resolved() && cur.next.kind != atCommitted {
@@ -103,14 +107,14 @@ func (c *Client) resolve(ctx context.Context, cursors []*cursor) (first error) {
 	}
 	for leader, cursors := range byLeader {
 		var response wire.Positions
-		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Isolation: c.config.isolation(), Positions: positionsOf(cursors)}, &response)
+		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Isolation: isolation, Positions: positionsOf(cursors)}, &response)
 		if err == nil {
 			err = applyPositions(cursors, &response, apply)
 		}
 		first = cmp.Or(first, err)
 	}
 	if len(pastEnd) > 0 {
-		return cmp.Or(first, c.resolve(ctx, pastEnd))
+		return cmp.Or(first, c.resolveWith(ctx, isolation, pastEnd))
 	}
 	return first
 }

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -70,13 +72,7 @@ func (c *Client) lookUp(ctx context.Context, topic string, at Position, resolve 
 	for i := range cursors {
 		cursors[i] = newCursor(t, int32(i), at)
 	}
-	err = c.retry(ctx, func(ctx context.Context) error {
-		if view := c.metadata.current.Load(); view.topicByID(t.ID) == nil { // deleted since, so no leader will appear
-			return fmt.Errorf("%w: %s", view.whyMissing(topic), topic)
-		}
-		return resolve(ctx, cursors)
-	})
-	if err != nil {
+	if err := c.retryWhileTopicsExist(ctx, cursors, resolve); err != nil {
 		return nil, err
 	}
 	offsets := make([]int64, len(cursors))
@@ -84,4 +80,52 @@ func (c *Client) lookUp(ctx context.Context, topic string, at Position, resolve 
 		offsets[i] = cursors[i].next.value
 	}
 	return offsets, nil
+}
+
+// retryWhileTopicsExist is retry for a request about partitions. It stops if one was deleted, as no leader will appear.
+func (c *Client) retryWhileTopicsExist(ctx context.Context, cursors []*cursor, attempt func(context.Context, []*cursor) error) error {
+	return c.retry(ctx, func(ctx context.Context) error {
+		view := c.metadata.current.Load()
+		for _, cur := range cursors {
+			if view.topicByID(cur.id.Topic) == nil {
+				return fmt.Errorf("%w: %s", view.whyMissing(cur.Topic), cur.Topic)
+			}
+		}
+		return attempt(ctx, cursors)
+	})
+}
+
+// logBounds are the first offset and the high watermark of a partition.
+type logBounds struct{ start, end *cursor }
+
+func newLogBounds(t *wire.Topic, partition int32) logBounds {
+	return logBounds{newCursor(t, partition, Earliest()), newCursor(t, partition, Latest())}
+}
+
+// offsets returns -1 for a bound that is not resolved.
+func (b logBounds) offsets() (start, end int64) {
+	start, end = -1, -1
+	if b.start.resolved() {
+		start = b.start.next.value
+	}
+	if b.end.resolved() {
+		end = b.end.next.value
+	}
+	return start, end
+}
+
+// resolveBounds resolves as many bounds as it can. It reads the starts first, so that none is past its end.
+func (c *Client) resolveBounds(ctx context.Context, logs []logBounds) error {
+	starts, ends := make([]*cursor, len(logs)), make([]*cursor, len(logs))
+	for i, log := range logs {
+		starts[i], ends[i] = log.start, log.end
+	}
+	return c.retryWhileTopicsExist(ctx, starts, func(ctx context.Context, _ []*cursor) (first error) {
+		for _, all := range [][]*cursor{starts, ends} {
+			for cursors := range slices.Chunk(all, startPartitionsMax) {
+				first = cmp.Or(first, c.resolveWith(ctx, wire.ReadUncommitted, cursors))
+			}
+		}
+		return first
+	})
 }

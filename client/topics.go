@@ -14,6 +14,9 @@ var topicNamePattern = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
 
 const topicNameBytesMax = 249
 
+// ErrDeletionDisabled means that the brokers have delete.topic.enable=false.
+var ErrDeletionDisabled error = wire.CodeDeletionDisabled
+
 // TopicConfig describes a new topic. Zero values mean the broker's defaults.
 type TopicConfig struct {
 	Partitions        int32
@@ -41,6 +44,29 @@ func (c *Client) createTopic(ctx context.Context, request *wire.CreateTopic) err
 		return fmt.Errorf("topic %q: %w", request.Name, err)
 	}
 	return c.loadUntil(ctx, request.Name, func(s *snapshot) bool { return s.index >= created.Index })
+}
+
+// DeleteTopic deletes a topic with its records and committed offsets. The error is ErrUnknownTopic if there is no
+// topic of that name when the call begins. Its retries never delete a topic that is created under that name later.
+func (c *Client) DeleteTopic(ctx context.Context, name string) error {
+	var request wire.DeleteTopic
+	var deleted wire.Changed
+	err := c.callAny(ctx, wire.KindPrepareDelete, &wire.PrepareDelete{Name: name}, &request)
+	if err == nil {
+		err = c.callAny(ctx, wire.KindDeleteTopic, &request, &deleted)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot delete topic %.300q: %w", name, explainUnsupported(err))
+	}
+	return c.loadUntil(ctx, name, func(s *snapshot) bool { return s.index >= deleted.Index })
+}
+
+// explainUnsupported adds the remedy if a broker does not know an administrative request.
+func explainUnsupported(err error) error {
+	if errors.Is(err, ErrUnsupported) {
+		return fmt.Errorf("%w; upgrade the brokers to Ringlog 0.10.0 or later", err)
+	}
+	return err
 }
 
 // loadUntil loads the metadata of one topic until done.

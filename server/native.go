@@ -72,6 +72,7 @@ func (s *Server) nativeProtocol(options stream.Options) *native.Protocol {
 		Memory:           s.kafka.Admission(),
 		FrameBytesMax:    min(options.FrameBytesMax, stream.FrameBytesMaxOf(options.Pool.LimitBytes())),
 		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"),
+		DeleteTopics:     s.config.boolean("delete.topic.enable"),
 		Logger:           s.config.Logger,
 		Stats:            s.stats,
 	})

@@ -7,6 +7,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/frontend/security"
+	"ringlog/frontend/topicadmin"
 	"ringlog/group"
 	"ringlog/group/share"
 	"ringlog/group/txn"
@@ -40,6 +41,7 @@ var codes = []struct {
 	{wire.CodeCorrupt, []error{record.ErrCorrupt}},
 	{wire.CodeOffsetOutOfRange, []error{broker.ErrOffsetOutOfRange}},
 	{wire.CodeTopicExists, []error{meta.ErrTopicExists}},
+	{wire.CodeDeletionDisabled, []error{topicadmin.ErrDeletionDisabled}},
 	{wire.CodeInvalidTopic, []error{meta.ErrInvalidTopicName, broker.ErrInternalTopic, meta.ErrMirrored, broker.ErrMirrored}},
 	{wire.CodeInvalidRequest, []error{
 		wire.ErrMalformed, broker.ErrUnsupportedTimestamp, broker.ErrNoRoomForOffsets,

@@ -34,6 +34,12 @@ func (c *call) authorize(request wire.Message) error {
 	switch q := request.(type) {
 	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest, *wire.CreateTopic: // the handlers check each topic
 		return nil
+	case *wire.PrepareDelete:
+		return c.checkDeletion(q.Name)
+	case *wire.DeleteTopic:
+		return c.checkDeletion(q.Name)
+	case *wire.DescribeGroup: // the handler checks each topic
+		return s.Check(meta.OpDescribe, meta.ACLGroup, q.Group)
 	case *wire.QueueHeartbeat:
 		return s.CheckSubscription(q.Member.Group, q.Topics)
 	case *wire.Acquire: // the handler checks each topic

@@ -159,6 +159,8 @@ func FuzzRequests(f *testing.F) {
 		wire.KindSubscribeV2: &wire.SubscribeV2{Subscribe: wire.Subscribe{Credit: 99, Positions: at}, Rack: "r", Sources: []wire.Source{{}, {LeaderEpoch: -7}, {}}},
 		wire.KindHeartbeatV2: &wire.HeartbeatV2{Heartbeat: wire.Heartbeat{Member: wire.Member{Group: "i", ID: "m"}}, InstanceID: "i", Pattern: "t.*"},
 		wire.KindCommitV2:    withEpochs, wire.KindCommittedV2: withEpochs,
+		wire.KindPrepareDelete: &wire.PrepareDelete{Name: "t"}, wire.KindDeleteTopic: &wire.DeleteTopic{Name: "t", ID: p.Topic}, // deletion is disabled
+		wire.KindDescribeGroup: &wire.DescribeGroup{Group: "g"},
 	} {
 		if m != nil {
 			f.Add(uint8(kind), new(wire.Codec).Append(nil, m))

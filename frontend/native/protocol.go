@@ -29,9 +29,9 @@ type Options struct {
 	Memory *admission.Memory
 	// FrameBytesMax is socket.request.max.bytes.
 	FrameBytesMax int
-	// AutoCreateTopics is auto.create.topics.enable.
-	AutoCreateTopics bool
-	Logger           *slog.Logger
+	// AutoCreateTopics is auto.create.topics.enable, and DeleteTopics is delete.topic.enable.
+	AutoCreateTopics, DeleteTopics bool
+	Logger                         *slog.Logger
 	// Security is nil for a listener without authentication, ACLs and quotas.
 	Security *security.Listener
 	// Stats is nil if nothing is counted.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ringlog/broker"
+	"ringlog/frontend/security"
 	"ringlog/frontend/topicadmin"
 	"ringlog/internal/base/overlap"
 	wire "ringlog/internal/nativewire"
@@ -78,9 +79,16 @@ func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire
 		spec.Configs[config.Name] = config.Value
 	}
 	defer c.announceThrottle()
-	client := topicadmin.Client{Broker: c.broker, Security: c.security, ID: c.clientID, Throttling: topicadmin.RejectAndMute, AutoCreation: c.protocol.options.AutoCreateTopics}
-	err := client.Create(ctx, false, spec)[0].Err
+	err := c.topicAdmin(c.security).Create(ctx, false, spec)[0].Err
 	return &wire.Changed{Index: c.broker.Image().Index}, err
+}
+
+func (c *call) topicAdmin(access *security.Session) topicadmin.Client {
+	options := &c.protocol.options
+	return topicadmin.Client{
+		Broker: c.broker, Security: access, ID: c.clientID, Throttling: topicadmin.RejectAndMute,
+		AutoCreation: options.AutoCreateTopics, Deletion: options.DeleteTopics,
+	}
 }
 
 func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire.Message, error) {

@@ -147,7 +147,7 @@ func (s *Session) CheckCluster(op meta.Operation) error {
 
 // CheckCreate requires Create on the cluster or on the topic.
 func (s *Session) CheckCreate(topic string) error {
-	if s != nil && s.request == nil { // the only administrative request of the native and custom frontends
+	if s != nil && s.request == nil { // the native and custom frontends do not name this request
 		s = s.For(&Request{Operation: "CreateTopics"})
 	}
 	if s.Allows(meta.OpCreate, meta.ACLCluster, meta.ClusterResourceName) {

@@ -1,5 +1,5 @@
-// Package offsetreset plans a reset of the offsets of a consumer group or a queue, for the command line
-// and the console.
+// Package offsetreset plans a reset of the offsets of a consumer group or a queue, for the command line,
+// the console and the native client.
 //
 // This package is implementation, and can change in any release.
 package offsetreset

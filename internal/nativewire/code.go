@@ -28,6 +28,7 @@ const (
 	CodeInvalidTxnState    Code = 48
 	CodeStorage            Code = 56
 	CodeAuthentication     Code = 58
+	CodeDeletionDisabled   Code = 73
 	CodeInvalidRecord      Code = 87
 	CodeUnknownTopicID     Code = 100
 	CodeMemberFenced       Code = 110
@@ -62,6 +63,7 @@ var codes = map[Code]struct {
 	CodeProducerFenced:     {"producer epoch is fenced", false},
 	CodeInvalidTxnState:    {"invalid transaction state", false},
 	CodeStorage:            {"storage error", true},
+	CodeDeletionDisabled:   {"topic deletion is disabled", false},
 	CodeInvalidRecord:      {"invalid record", false},
 	CodeLockLost:           {"record is not locked by this worker", false},
 	CodeUnknownTopicID:     {"topic or partition not known to this broker", true},

@@ -1,6 +1,8 @@
 package nativewire
 
 const (
+	// ReadUncommitted is the Isolation that stops at the high watermark.
+	ReadUncommitted = 0
 	// ReadCommitted is the Isolation that stops at the last stable offset and lists aborted transactions.
 	ReadCommitted = 1
 	// TransactionCoordinator is the FindCoordinator.Type of a transactional ID.

@@ -29,6 +29,8 @@ var vectors = []Message{
 	&Assignment{3, 5000, []Partition{partition}}, &GroupOffsets{member, positions},
 	&TxnCommit{Transaction{"x", Producer{5, 1}}, GroupOffsets{member, []Position{}}}, &EndTxn{Transaction{"x", Producer{5, 1}}, 1},
 	&Throttled{1500},
+	&PrepareDelete{"t"}, &DeleteTopic{"t", topicID}, &DescribeGroup{"g"},
+	&Group{9, "consumer", "Stable", []GroupMember{{"m", "i", "app", "/h", []Partition{partition}}}, []GroupTopic{{"t", topicID, []int64{-1, 42}}}},
 	&ProduceMany{-1, "x", []PartitionBatch{{partition, []byte{0xba, 0x7c}}}}, &ProducedMany{[]BatchResult{{CodeNotLeader, "no", Produced{-1, -1}}}},
 	&ListTopics{9}, &TopicList{10, 0, []string{"t"}}, &EpochEndRequest{[]PartitionEpoch{{partition, 4}}}, &EpochEnds{[]EpochEnd{{0, 5, 3, 40}}},
 	&SubscribeV2{Subscribe{0, 4096, positions}, "r", []Source{{5, 1}}}, &HeartbeatV2{Heartbeat{member, 1000, []string{}, []Partition{}}, "i", "t.*"},

@@ -220,6 +220,9 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindHeartbeatV2, &wire.HeartbeatV2{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
 		{wire.KindCommitV2, &wire.GroupOffsetsV2{}, rights{group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindCommittedV2, &wire.GroupOffsetsV2{}, rights{group: meta.OpDescribe, topic: meta.OpDescribe}, 0},
+		{wire.KindDescribeGroup, &wire.DescribeGroup{}, rights{group: meta.OpDescribe}, 0},
+		{wire.KindPrepareDelete, &wire.PrepareDelete{}, rights{topic: meta.OpDelete}, 0},
+		{wire.KindDeleteTopic, &wire.DeleteTopic{}, rights{topic: meta.OpDelete}, 0}, // last, because it deletes the topic
 	} {
 		f.fill(reflect.ValueOf(row.request).Elem(), "", nil)
 		if h, _ := f.nativeCall(clientauth.Config{TLS: f.tls()}, row.kind, row.request); h.Code != wire.CodeAuthentication {

@@ -101,8 +101,23 @@ func (f *fixture) changeByNative(c change) verdict {
 	if c.op == opUse {
 		request.OnDemand = 1
 	}
-	h, _ := f.nativeCall(f.as("alice"), wire.KindCreateTopic, request)
+	var h wire.Header
+	if c.op == opDelete {
+		h = f.deleteByNative(c.topic)
+	} else {
+		h, _ = f.nativeCall(f.as("alice"), wire.KindCreateTopic, request)
+	}
 	return cmp.Or(map[wire.Code]verdict{0: accepted, wire.CodeDenied: denied, wire.CodeUnavailable: throttled, wire.CodeUnknownTopic: missing}[h.Code], rejected)
+}
+
+func (f *fixture) deleteByNative(topic string) wire.Header {
+	h, body := f.nativeCall(f.as("alice"), wire.KindPrepareDelete, &wire.PrepareDelete{Name: topic})
+	if h.Code == 0 {
+		var request wire.DeleteTopic
+		check(new(wire.Codec).Decode(body, &request))
+		h, _ = f.nativeCall(f.as("alice"), wire.KindDeleteTopic, &request)
+	}
+	return h
 }
 
 // post sends a request of alice. It fails the test for a status that blames the broker.

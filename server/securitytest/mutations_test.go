@@ -126,7 +126,7 @@ func (c *changes) eachFrontend(row changeRow, prepare func(), also func(frontend
 
 var frontendsOf = map[changeOp][]string{
 	opCreate: {"kafka", "native", "http", "console", "plugged"}, opUse: {"kafka", "native", "http", "plugged"},
-	opGrow: {"kafka", "console"}, opConfigure: {"kafka", "console"}, opDelete: {"kafka", "console"},
+	opGrow: {"kafka", "console"}, opConfigure: {"kafka", "console"}, opDelete: {"kafka", "native", "console"},
 	opProduce: {"kafka", "http", "console", "plugged"},
 }
 

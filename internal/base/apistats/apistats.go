@@ -30,6 +30,7 @@ const (
 	TxnOffsetCommit        API = 28
 	SASLAuthenticate       API = 36
 	ConsumerGroupHeartbeat API = 68
+	ConsumerGroupDescribe  API = 69
 	ShareFetch             API = 78
 	ShareAcknowledge       API = 79
 )

@@ -1,0 +1,61 @@
+package securitytest
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	native "ringlog/client"
+	"ringlog/meta"
+)
+
+func (f *fixture) nativeClient(user string) *native.Client {
+	c := must(native.Dial(f.ctx, native.Config{Brokers: []string{f.server.NativeAddr()}, TLS: f.tls(), SASL: scramUser(user)}))
+	f.Cleanup(c.Close)
+	return c
+}
+
+func TestNativeClientAdministersWithinItsRights(t *testing.T) {
+	t.Parallel()
+	f := start(t, "delete.topic.enable=false")
+	admin, alice := f.nativeClient("admin"), f.nativeClient("alice")
+	check(admin.CreateTopic(f.ctx, "secret", native.TopicConfig{Partitions: 1}))
+	must(admin.ResetOffsets(f.ctx, name, native.ResetConfig{Topics: []string{name, "secret"}, CreateGroup: true}))
+
+	f.eachGrant(rights{group: meta.OpRead, topic: meta.OpRead}, func(granted rights, wantDenied bool) {
+		if _, err := alice.ResetOffsets(f.ctx, name, native.ResetConfig{Topics: []string{name}}); errors.Is(err, native.ErrDenied) != wantDenied || !wantDenied && err != nil {
+			t.Errorf("a reset with %v: %v", granted, err)
+		}
+	})
+	if _, err := alice.ResetOffsets(f.ctx, name, native.ResetConfig{Topics: []string{name, "secret"}}); !errors.Is(err, native.ErrDenied) {
+		t.Errorf("a reset of a hidden topic: %v", err)
+	}
+
+	f.grant(rights{group: meta.OpDescribe, topic: meta.OpDescribe})
+	if got := must(alice.DescribeGroup(f.ctx, name)).Partitions; len(got) != 1 || got[0].Topic != name {
+		t.Errorf("the description has %v", got)
+	}
+	must(must(admin.NewProducer(f.ctx, native.ProducerConfig{})).Produce(f.ctx, native.Record{Topic: "secret"}))
+	member := must(admin.NewConsumer(f.ctx, native.ConsumerConfig{Group: name, Topics: []string{"secret"}}))
+	defer member.Close(f.ctx)
+	must(member.Poll(f.ctx))
+	_, err := alice.DescribeGroup(f.ctx, name)
+	_, byKafka := kadm.NewClient(f.client(f.sasl, f.as("alice"))).DescribeConsumerGroups(f.ctx, name)
+	if !errors.Is(err, native.ErrDenied) || !errors.Is(byKafka, kerr.TopicAuthorizationFailed) {
+		t.Errorf("a group that reads a hidden topic: %v, and by Kafka: %v", err, byKafka)
+	}
+
+	if err := alice.DeleteTopic(f.ctx, name); !errors.Is(err, native.ErrDenied) {
+		t.Errorf("a deletion without Delete: %v", err)
+	}
+	if err := admin.DeleteTopic(f.ctx, name); !errors.Is(err, native.ErrDeletionDisabled) {
+		t.Errorf("a deletion with delete.topic.enable=false: %v", err)
+	}
+	if entries := strings.Count(string(must(os.ReadFile(f.path("audit")))), `"operation":"DeleteTopics"`); entries != 2 {
+		t.Errorf("%d audit entries name the deletions, want 2", entries)
+	}
+}
