@@ -25,10 +25,7 @@ import (
 	"ringlog/record"
 )
 
-const (
-	clientIDBytesMax = 1024
-	closeGrace       = 5 * time.Second
-)
+const clientIDBytesMax = 1024
 
 // Config configures a Client.
 type Config struct {
@@ -55,6 +52,8 @@ type Config struct {
 	// Logger receives warnings about failures that the client keeps retrying, each at most once in 30 s. The default is
 	// slog.Default(). To turn them off, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
+	// Hooks trace or measure records.
+	Hooks Hooks
 }
 
 // Record is a record to produce, or one that was consumed.
@@ -96,7 +95,10 @@ type Client struct {
 	link     link
 	log      logger
 	counters counters
-	readers  registry // consumers and workers
+
+	readers   registry[*func(context.Context) error] // closes consumers and workers
+	producers registry[*Producer]
+	closed    chan struct{} // closed when the first Close returns
 }
 
 // Dial connects to a cluster. It tries each of config.Brokers once and fails if none responds.
@@ -115,7 +117,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 		config.DialContext = new(net.Dialer).DialContext
 	}
 	config.DialContext = securedial.Config{TLS: config.TLS, SASL: config.SASL}.Native(watchReads(config.DialContext))
-	c := &Client{config: config, log: logger{out: config.Logger}}
+	c := &Client{config: config, log: logger{out: config.Logger}, closed: make(chan struct{})}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)
 	c.metadata.init(c.conns, config.Brokers)
@@ -137,17 +139,6 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 		err = ErrAuthentication
 	}
 	return nil, err
-}
-
-// Close closes all connections. Close producers and consumers first: records that are still buffered
-// fail with ErrClosed, and consumers do not leave their groups.
-func (c *Client) Close() {
-	ctx, cancel := context.WithTimeout(context.Background(), closeGrace)
-	defer cancel()
-	c.closeAll(ctx, c.readers.seal())
-	c.cancel(ErrClosed)
-	c.running.Wait()
-	c.conns.wait()
 }
 
 // retry calls attempt until it succeeds, fails permanently, or the time is up.

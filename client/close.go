@@ -1,42 +1,61 @@
 package client
 
+// Closing a Client. Consumers and workers go first, because their callbacks and handlers may still produce. Then the
+// producers store what they hold, and last the connections close. Each step can involve the application's code, which
+// may hang or be the caller, so no wait outlasts closeGrace by more than callbackGrace.
+
 import (
 	"context"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 )
 
-// registry holds the close functions of the objects that a Client has created and that are still open.
-type registry struct {
+const (
+	closeGrace = 5 * time.Second
+	// readersGrace is how long the producers stay open for consumers and workers that are still closing.
+	readersGrace = closeGrace - time.Second
+)
+
+// registry holds objects that a Client has created and that are still open.
+type registry[T comparable] struct {
 	mu      sync.Mutex
 	sealed  bool
-	closers map[*func(context.Context) error]struct{}
+	members map[T]struct{}
 }
 
-func (r *registry) add(close func(context.Context) error) (release func(), err error) {
+func (r *registry[T]) add(member T) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.sealed {
-		return nil, ErrClosed
+		return ErrClosed
 	}
-	if r.closers == nil {
-		r.closers = map[*func(context.Context) error]struct{}{}
+	if r.members == nil {
+		r.members = map[T]struct{}{}
 	}
-	r.closers[&close] = struct{}{}
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.closers, &close)
-	}, nil
+	r.members[member] = struct{}{}
+	return nil
 }
 
-// seal rejects further additions and returns the registered functions.
-func (r *registry) seal() []*func(context.Context) error {
+func (r *registry[T]) remove(member T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sealed = true
-	return slices.Collect(maps.Keys(r.closers))
+	delete(r.members, member)
+}
+
+func (r *registry[T]) list() []T {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.members))
+}
+
+// seal rejects further additions, and reports whether this is the first call.
+func (r *registry[T]) seal() (first bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	first, r.sealed = !r.sealed, true
+	return first
 }
 
 // adopt has Client.Close call close, unless release is called first. It returns ErrClosed once Client.Close has begun.
@@ -45,25 +64,67 @@ func (r *registry) seal() []*func(context.Context) error {
 // as the application's own calls. Its context ends after closeGrace, and Client.Close does not wait longer than that.
 // Its error is logged. release may be called repeatedly, also from close.
 func (c *Client) adopt(close func(context.Context) error) (release func(), err error) {
-	return c.readers.add(close)
+	return func() { c.readers.remove(&close) }, c.readers.add(&close)
 }
 
-// closeAll runs close functions concurrently, and waits for them until ctx ends.
-func (c *Client) closeAll(ctx context.Context, closers []*func(context.Context) error) {
-	done := make(chan struct{}, len(closers))
-	for _, close := range closers {
-		go func() {
+// Close closes the client's consumers, workers and producers as their own Close would, and then its connections. In an
+// outage it gives up after 5 seconds: the remaining records fail with ErrClosed, and their number is logged. A later
+// Producer.Close returns that failure.
+//
+// Close may be called repeatedly, concurrently, and from a callback.
+func (c *Client) Close() {
+	first := c.producers.seal()
+	producers := c.producers.list()
+	var caller *Producer // whose callback this is
+	if i := slices.IndexFunc(producers, func(p *Producer) bool { return p.runner.isCaller() }); i >= 0 {
+		caller = producers[i]
+	}
+	if !first {
+		if caller == nil { // otherwise the first call is waiting for this one
+			<-c.closed
+		}
+		return
+	}
+	defer close(c.closed)
+	ctx, cancel := context.WithTimeout(context.Background(), closeGrace)
+	defer cancel()
+
+	var closing sync.WaitGroup
+	c.readers.seal()
+	for _, close := range c.readers.list() {
+		closing.Go(func() {
 			if err := (*close)(ctx); err != nil {
 				c.log.warn("closing the client has left work unfinished", "error", err)
 			}
-			done <- struct{}{}
-		}()
+		})
 	}
-	for range closers {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return
+	for _, p := range producers {
+		p.endLinger()
+	}
+	waitAtMost(readersGrace, closing.Wait)
+
+	var storing sync.WaitGroup
+	for _, p := range producers {
+		storing.Go(func() { p.closeWithClient(ctx, p != caller) })
+	}
+	deadline, _ := ctx.Deadline()
+	waitAtMost(time.Until(deadline), closing.Wait, storing.Wait)
+
+	c.cancel(ErrClosed)
+	waitAtMost(callbackGrace, closing.Wait, storing.Wait, c.running.Wait, c.conns.wait)
+}
+
+// waitAtMost returns when all waits have, or after limit.
+func waitAtMost(limit time.Duration, waits ...func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for _, wait := range waits {
+			wait()
 		}
+	}()
+	select {
+	case <-done:
+	case <-time.After(limit):
 	}
 }

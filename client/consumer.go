@@ -74,7 +74,8 @@ type Consumer struct {
 	closing    atomic.Bool
 	closed     chan struct{} // when Close has finished
 
-	positions         atomic.Pointer[[]*progress] // for Lag
+	positions         atomic.Pointer[[]*progress]    // for Lag
+	contexts          atomic.Pointer[recordContexts] // for RecordContext
 	callbackGoroutine atomic.Pointer[string]
 
 	// The locks are taken in this order.
@@ -199,7 +200,7 @@ func (s *Consumer) readsDirectly(p TopicPartition) bool {
 //
 // If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
 // to finish it.
-func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
+func (s *Consumer) Poll(ctx context.Context) (records []Record, err error) {
 	switch {
 	case s.calledByCallback():
 		return nil, errInCallback
@@ -208,10 +209,11 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 	case !s.polling.tryAcquire():
 		return nil, cmp.Or(context.Cause(s.open), errConcurrentPoll)
 	}
+	defer func() { s.hookPolled(ctx, records) }() // without the locks, so that the hook may use the consumer
 	defer s.polling.release()
 	s.state.lock()
 	defer s.state.release()
-	records, err := s.poll(ctx)
+	records, err = s.poll(ctx)
 	if err != nil && s.open.Err() != nil {
 		err = ErrClosed
 	}

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -41,6 +40,10 @@ type ProducerConfig struct {
 	DeliveryTimeout time.Duration
 	// ManualPartition sends each record to Record.Partition.
 	ManualPartition bool
+	// Partitioner, if set, returns the partition of a record: a number below partitions, or AnyPartition. It may call
+	// DefaultPartition. Any other result, or a panic, rejects the record with ErrInvalidRequest. It runs in Produce and
+	// ProduceAsync, possibly concurrently, and gets a copy of the record.
+	Partitioner func(r Record, partitions int32) int32
 	// AutoCreateTopics creates missing topics if the broker has auto.create.topics.enable.
 	AutoCreateTopics bool
 	// TransactionalID makes every record part of a transaction; see CommitTransaction.
@@ -71,6 +74,7 @@ type Producer struct {
 	client  *Client
 	config  ProducerConfig
 	codec   record.Codec
+	serial  int64 // names it in the log
 	id      int64
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
@@ -80,7 +84,6 @@ type Producer struct {
 	runner  callbackRunner
 
 	mu       sync.Mutex
-	closed   bool
 	epoch    int16 // that new partitions start with; negative once exhausted
 	view     *snapshot
 	topics   map[[16]byte]*topicState
@@ -90,6 +93,7 @@ type Producer struct {
 	decoder  wire.Codec
 	linger   lingerState
 	outbox
+	closeState
 }
 
 // NewProducer returns a producer with its own connections.
@@ -103,6 +107,9 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	}
 	if config.Acks > AcksNone || config.Acks != AcksAll && config.TransactionalID != "" {
 		return nil, fmt.Errorf("%w: Acks must be AcksAll, or without a TransactionalID AcksLeader or AcksNone", ErrInvalidRequest)
+	}
+	if config.ManualPartition && config.Partitioner != nil {
+		return nil, fmt.Errorf("%w: ProducerConfig sets both ManualPartition and Partitioner", ErrInvalidRequest)
 	}
 	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
 	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
@@ -119,6 +126,8 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	if err := p.initID(ctx); err != nil {
 		return nil, err
 	}
+	p.serial = c.counters.producers.Add(1)
+	p.drained, p.stopped, p.ended = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	p.deliverable = newSignal()
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
 	p.openLedger()
@@ -126,8 +135,12 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	if config.Acks == AcksNone {
 		p.conns.onRejected = p.onRejected
 	}
+	if err := c.producers.add(p); err != nil {
+		p.cancel(err)
+		return nil, err
+	}
 	p.running.Go(p.maintain)
-	p.running.Go(p.deliver)
+	go p.deliver(new(delivery))
 	return p, nil
 }
 
@@ -137,34 +150,44 @@ func (c *Client) newProducerID(ctx context.Context) (int64, error) {
 	return response.ID, err
 }
 
-// waiter adapts a callback to a synchronous call.
+// noResult goes with the error of a record that has no partition.
+var noResult = Result{Partition: -1, Offset: -1}
+
+// waiter is a call of Produce.
 type waiter struct {
-	result   Result
-	done     chan error
-	callback func(Result, error)
+	index  int // of its record in the batch
+	result Result
+	done   chan error
 }
 
-var waiters = sync.Pool{New: func() any {
-	w := &waiter{done: make(chan error, 1)}
-	w.callback = func(result Result, err error) {
-		w.result = result
-		w.done <- err
-	}
-	return w
-}}
+var waiters = sync.Pool{New: func() any { return &waiter{done: make(chan error, 1)} }}
+
+// recipient says who gets the result of a record.
+type recipient struct {
+	waiter    *waiter
+	callback  func(Result, error)
+	unwatched bool // a failure goes to the log, and to the next Flush
+}
 
 // Produce writes a record and waits for its acknowledgement. If ctx ends first, the record may still be stored.
 func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
+	if p.intercepts() {
+		return p.produceIntercepted(ctx, &r)
+	}
+	return p.produceAndWait(ctx, &r)
+}
+
+func (p *Producer) produceAndWait(ctx context.Context, r *Record) (Result, error) {
 	w := waiters.Get().(*waiter)
-	if err := p.produce(ctx, &r, w.callback, true); err != nil {
-		return Result{-1, -1}, err
+	if err := p.produce(ctx, r, recipient{waiter: w}); err != nil {
+		return noResult, err
 	}
 	select {
 	case err := <-w.done:
 		defer waiters.Put(w)
 		return w.result, err
 	case <-ctx.Done():
-		return Result{-1, -1}, context.Cause(ctx)
+		return noResult, context.Cause(ctx)
 	}
 }
 
@@ -177,20 +200,25 @@ func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
 // it may fill the buffer to twice BufferBytes, and then returns ErrBufferFull. It fails once Close, a commit or an
 // abort has begun, so call Flush before those. Produce, Flush, Close, CommitTransaction and AbortTransaction
 // return ErrInvalidRequest in a callback.
+//
+// A callback that panics is logged, and the next Flush, Close or commit returns the panic. The other callbacks still run.
+// One that hangs holds up the later ones and Flush, and in time fills the buffer.
 func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result, error)) error {
-	return p.produce(ctx, &r, done, false)
+	if p.intercepts() {
+		return p.produceAsyncIntercepted(ctx, &r, done)
+	}
+	return p.produce(ctx, &r, recipient{callback: done, unwatched: done == nil})
 }
 
-// produce buffers a record. If awaited is set, done belongs to a waiter and not to the application.
-func (p *Producer) produce(ctx context.Context, r *Record, done func(Result, error), awaited bool) error {
+// produce buffers a record.
+func (p *Producer) produce(ctx context.Context, r *Record, to recipient) error {
 	p.mu.Lock()
-	c, err := p.add(ctx, r, done, awaited)
+	c, err := p.add(ctx, r, to)
 	if err == nil && p.txn.ledger != nil {
 		p.txn.ledger.noteRecord(r)
 	}
-	// While a transaction ends, only the records of its own callbacks still belong to it.
-	if err != nil && p.txn.failed == nil && (!p.txn.ending || p.runner.isCaller()) {
-		p.txn.failed = err
+	if err != nil {
+		p.noteRejected(err)
 	}
 	p.mu.Unlock()
 	if c != nil {
@@ -199,8 +227,17 @@ func (p *Producer) produce(ctx context.Context, r *Record, done func(Result, err
 	return err
 }
 
+// noteRejected fails the transaction of a record that was not buffered. REQUIRES: p.mu.
+func (p *Producer) noteRejected(err error) {
+	// While a transaction ends, only the records of its own callbacks still belong to it.
+	if p.txn.failed == nil && (!p.txn.ending || p.runner.isCaller()) {
+		p.txn.failed = err
+	}
+}
+
 // add buffers r and returns the connection to flush, if any. It releases the lock while it waits.
-func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error), awaited bool) (*conn, error) {
+func (p *Producer) add(ctx context.Context, r *Record, to recipient) (*conn, error) {
+	awaited := to.waiter != nil
 	if awaited && p.runner.isCaller() {
 		return nil, errWaitInCallback
 	}
@@ -218,14 +255,15 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error),
 	// The margin is for incompressible data, which a codec makes slightly larger.
 	batchBytes := min(p.config.batchBytesFor(bytes), int(t.BatchBytesMax-t.BatchBytesMax/16))
 	var part *partition
+	chosen := p.config.ManualPartition || p.config.Partitioner != nil && r.Partition != AnyPartition
 	switch {
 	case p.txn.ending:
 		return nil, errEnding
 	case r.Key == nil && t.Compacted != 0: // the broker would reject the whole batch
 		return nil, fmt.Errorf("%w: compacted topic %s needs a key", ErrInvalidRecord, t.Name)
-	case p.config.ManualPartition && uint(r.Partition) >= uint(len(t.partitions)):
+	case chosen && uint(r.Partition) >= uint(len(t.partitions)):
 		return nil, &PartitionError{TopicPartition{t.Name, r.Partition}, ErrUnknownTopic}
-	case p.config.ManualPartition:
+	case chosen:
 		part = t.partitions[r.Partition]
 	case r.Key != nil:
 		part = t.partitions[keyhash.Partition(r.Key, len(t.partitions))]
@@ -240,8 +278,11 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error),
 		}
 	}
 	b.builder.Append(b.timestampMillis(r.Timestamp), r.Key, r.Value, r.Headers...)
-	b.callbacks = append(b.callbacks, done)
-	b.callsBack = b.callsBack || done != nil && !awaited
+	if awaited {
+		to.waiter.index, b.waiters = len(b.callbacks), append(b.waiters, to.waiter)
+	}
+	b.callbacks = append(b.callbacks, to.callback)
+	b.callsBack, b.unwatched = b.callsBack || to.callback != nil, b.unwatched || to.unwatched
 	b.bytes += bytes
 	p.buffered += bytes
 	if awaited && p.config.Linger == 0 {
@@ -311,36 +352,4 @@ func (p *Producer) syncTopic(t *topicState) {
 	for _, part := range t.partitions {
 		part.leader = p.view.leader(part.id)
 	}
-}
-
-// Close flushes the producer and releases it. An open transaction is aborted.
-//
-// If ctx has already ended, or is canceled during the call, Close continues for up to 5 seconds. Records that are still
-// unacknowledged then, or at the deadline of ctx, fail with ErrClosed.
-func (p *Producer) Close(ctx context.Context) error {
-	if p.runner.isCaller() {
-		return errWaitInCallback
-	}
-	ctx, cancel := closingContext(ctx)
-	defer cancel()
-	p.mu.Lock()
-	uncommitted := p.txn.coordinator != nil && p.txn.used && !p.txn.ending && !p.closed
-	p.closed = true
-	p.mu.Unlock()
-	if uncommitted {
-		p.client.log.warn("closing the producer aborts its open transaction", "transactional_id", p.config.TransactionalID)
-	}
-	err := p.Flush(ctx)
-	if p.config.Acks == AcksNone && p.ctx.Err() == nil {
-		err = cmp.Or(err, p.conns.awaitRead(ctx), p.Flush(ctx))
-	}
-	if p.txn.coordinator != nil && p.ctx.Err() == nil {
-		err = cmp.Or(err, p.AbortTransaction(ctx))
-	}
-	p.cancel(ErrClosed)
-	p.running.Wait()
-	if err != nil && ctx.Err() != nil { // the context's error does not say that records have failed
-		err = errors.Join(err, p.Flush(ctx))
-	}
-	return err
 }

@@ -14,7 +14,8 @@ import (
 // batch is a record batch from its first record until its callbacks have run.
 type batch struct {
 	builder   record.Builder
-	callbacks []func(Result, error) // one per record
+	callbacks []func(Result, error) // one per record, which may be nil
+	waiters   []*waiter
 	respond   responder
 	batchState
 }
@@ -26,6 +27,7 @@ type batchState struct {
 	created   time.Time
 	sequenced bool // it has sequence numbers and takes no more records
 	callsBack bool // it has callbacks of the application
+	unwatched bool // it has records whose failure neither a callback nor a waiter gets
 	done      bool
 	err       error
 	request   wire.Produce
@@ -39,11 +41,14 @@ type outbox struct {
 	buffered    int           // bytes
 	freed       chan struct{} // closed when buffered falls; nil if nobody waits
 	created     uint64        // batches
-	delivered   uint64
-	finished    []*batch // waiting for their callbacks
+	settled     uint64        // batches that have a result
+	delivered   uint64        // batches whose callbacks have returned
+	finished    []*batch      // waiting for their callbacks
 	deliverable signal
 	flushes     []*flush
-	unreported  error // first failure of a record without a callback
+	unreported  error // first failure of a record without a callback, or panic of a callback
+
+	undelivered, undeliveredFailed int // records of the batches that are settled but not delivered
 }
 
 // flush waits for the batches up to a serial number.
@@ -114,8 +119,8 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 }
 
 // Flush waits until all records buffered before the call have completed and their callbacks have returned.
-// It returns the first failure since the last Flush among records that had no callback. With AcksNone, it also
-// returns a rejection that a broker has reported meanwhile.
+// It returns the first failure since the last Flush among records that had no callback, or the panic of a callback.
+// With AcksNone, it also returns a rejection that a broker has reported meanwhile.
 func (p *Producer) Flush(ctx context.Context) (err error) {
 	if p.runner.isCaller() {
 		return errWaitInCallback
@@ -140,35 +145,28 @@ func (p *Producer) Flush(ctx context.Context) (err error) {
 	return err
 }
 
-// deliver runs callbacks, away from the connections' readers.
-func (p *Producer) deliver() {
-	p.runner.goroutine = goroutineID()
-	var finished []*batch
-	for range p.deliverable {
-		p.mu.Lock()
-		finished, p.finished = p.finished, finished[:0]
-		p.freeSpace(finished)
-		p.mu.Unlock()
-		for _, b := range finished {
-			p.count(b)
-			p.runner.active.Store(b.callsBack || b.err != nil) // a log handler may produce too
-			unreported := b.runCallbacks()
-			if unreported != nil && p.txn.coordinator == nil { // a commit reports it
-				p.client.log.warn("records without a callback have failed", "topic", b.err.(*PartitionError).Topic, "error", unreported)
-			}
-			p.runner.active.Store(false)
-			p.retire(b, unreported)
+// finish takes the batches that have got their result, in the order of their callbacks. REQUIRES: p.mu.
+func (p *Producer) finish(done []*batch) {
+	counters := &p.client.counters
+	for _, b := range done {
+		records := len(b.callbacks)
+		p.undelivered += records
+		if b.err == nil {
+			counters.recordsProduced.Add(int64(records))
+			counters.bytesProduced.Add(int64(len(b.request.Batch)))
+			counters.produceLatency.add(time.Since(b.created))
+			continue
 		}
-		clear(finished)
+		counters.recordsFailed.Add(int64(records))
+		p.undeliveredFailed += records
+		if b.unwatched {
+			p.unreported = cmp.Or(p.unreported, b.err)
+		}
 	}
-}
-
-func (p *Producer) count(b *batch) {
-	counter := &p.client.counters.recordsProduced
-	if b.err != nil {
-		counter = &p.client.counters.recordsFailed
-	}
-	counter.Add(int64(len(b.callbacks)))
+	p.finished = append(p.finished, done...)
+	p.settled += uint64(len(done))
+	p.deliverable.notify()
+	p.checkDrained()
 }
 
 func (o *outbox) freeSpace(finished []*batch) {
@@ -181,25 +179,33 @@ func (o *outbox) freeSpace(finished []*batch) {
 	}
 }
 
-func (b *batch) runCallbacks() (unreported error) {
-	for i, callback := range b.callbacks {
-		result := Result{Partition: b.partition.id.Number, Offset: -1}
-		if b.err == nil && b.response.BaseOffset >= 0 {
-			result.Offset = b.response.BaseOffset + int64(i)
-		}
-		if callback != nil {
-			callback(result, b.err)
-		} else {
-			unreported = b.err
-		}
+func (b *batch) result(index int) Result {
+	result := Result{Partition: b.partition.id.Number, Offset: -1}
+	if b.err == nil && b.response.BaseOffset >= 0 {
+		result.Offset = b.response.BaseOffset + int64(index)
 	}
-	return unreported
+	return result
 }
 
-func (p *Producer) retire(b *batch, unreported error) {
+// wakeWaiters completes the calls of Produce, which do not wait for callbacks. It may be repeated.
+func wakeWaiters(finished []*batch) {
+	for _, b := range finished {
+		for _, w := range b.waiters {
+			w.result = b.result(w.index)
+			w.done <- b.err
+		}
+		clear(b.waiters)
+		b.waiters = b.waiters[:0]
+	}
+}
+
+func (p *Producer) retire(b *batch) {
 	p.mu.Lock()
 	p.delivered++
-	p.unreported = cmp.Or(p.unreported, unreported)
+	p.undelivered -= len(b.callbacks)
+	if b.err != nil {
+		p.undeliveredFailed -= len(b.callbacks)
+	}
 	for _, f := range p.flushes {
 		if b.serial <= f.serial {
 			if f.remaining--; f.remaining == 0 {

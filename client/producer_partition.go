@@ -205,8 +205,7 @@ func (p *partition) popDone() {
 		n++
 	}
 	if n > 0 {
-		p.producer.finished = append(p.producer.finished, p.queue[:n]...)
-		p.producer.deliverable.notify()
+		p.producer.finish(p.queue[:n])
 		p.queue, p.sent = slices.Delete(p.queue, 0, n), max(p.sent-n, 0)
 	}
 }

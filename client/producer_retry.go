@@ -18,9 +18,15 @@ func (p *Producer) maintain() {
 	defer ticker.Stop()
 	warnings := time.NewTicker(retryWarningAge / 3)
 	defer warnings.Stop()
+	var watch callbackWatch
 	for {
 		select {
 		case now := <-warnings.C:
+			if watch.stuck(p, now) {
+				p.running.Go(func() {
+					p.client.log.warn("a producer's callbacks have not returned, and hold up the later ones", "producer", p.serial)
+				})
+			}
 			if stalled := p.stalled(now); stalled != nil {
 				// A log handler that produces may wait for these retries.
 				p.running.Go(func() { p.client.log.warn("records are still being retried", "topic", stalled.Topic, "error", stalled) })
@@ -54,6 +60,9 @@ func (p *Producer) stalled(now time.Time) *PartitionError {
 func (p *Producer) tick(now time.Time) (exhausted *partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.runner.active.Load() { // a callback may hang
+		wakeWaiters(p.finished)
+	}
 	p.syncMetadata()
 	for _, t := range p.topics {
 		queued := 0
@@ -144,17 +153,4 @@ func (p *Producer) renewID(part *partition) {
 		defer p.mu.Unlock()
 		part.producerID, part.epoch = id, 0
 	}
-}
-
-func (p *Producer) abort() {
-	p.conns.wait() // no response arrives after this
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
-	for _, t := range p.topics {
-		for _, part := range t.partitions {
-			part.failAll(ErrClosed)
-		}
-	}
-	close(p.deliverable)
 }

@@ -3,7 +3,6 @@ package client_test
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -33,8 +32,7 @@ func TestProducer(t *testing.T) {
 		"one request per transaction": oneRequestPerTransaction, "transaction example": transactionExample,
 		"default batch size": defaultBatchSize, "waiting callers": waitingCallers,
 		"lost shared requests": lostSharedRequests, "batches fit the topic": batchesFitTheTopic,
-		"older broker":       func(f *fixture) { brokerWithoutProduceMany(f, address) },
-		"unreported failure": func(f *fixture) { unreportedFailure(f, address) },
+		"older broker": func(f *fixture) { brokerWithoutProduceMany(f, address) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -345,18 +343,4 @@ func brokerWithoutProduceMany(f *fixture, address string) {
 	}
 	f.wantRequests(1 + 3*12)
 	f.wantStored(600)
-}
-
-func unreportedFailure(f *fixture, address string) {
-	var logged strings.Builder
-	c, err := client.Dial(f.ctx, client.Config{Brokers: []string{address}, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
-	f.check(err)
-	p, err := c.NewProducer(f.ctx, forever)
-	f.check(err)
-	f.send(p, 0, 1)
-	c.Close()
-	f.wantErr(p.Close(f.ctx), client.ErrClosed)
-	if !strings.Contains(logged.String(), "records without a callback have failed") || c.Stats().RecordsFailed != 1 {
-		f.Fatalf("log %q, counters %+v", logged.String(), c.Stats())
-	}
 }

@@ -167,7 +167,7 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting boo
 	p.txn.ending = true
 	id := wire.Transaction{TransactionalID: p.config.TransactionalID, Producer: wire.Producer{ID: p.id, Epoch: p.epoch}}
 	p.mu.Unlock()
-	_ = p.Flush(ctx) // a failure of a record is in txn.failed
+	p.flushTransaction(ctx)
 	return id, cmp.Or(err, context.Cause(ctx), context.Cause(p.ctx))
 }
 

@@ -75,18 +75,17 @@ func (p *handlerPool) serve(slot *atomic.Pointer[task]) {
 // It reports whether the goroutine still serves the slot.
 func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 	var result error
-	returned := false
+	ctx, returned := t.ctx, false
 	defer func() {
-		cause := recover()
+		if cause := recover(); !returned {
+			result = panicError(cause)
+		}
+		p.worker.client.handledHook(ctx, t.job, result)
 		if !slot.CompareAndSwap(t, nil) {
 			serves = false
 			return
 		}
 		if !returned {
-			if cause == nil {
-				cause = "runtime.Goexit was called"
-			}
-			result = fmt.Errorf("%w: %v", errPanic, cause)
 			t.report(fmt.Errorf("%w\n%s", result, debug.Stack()))
 		}
 		if counters := &p.worker.client.counters; result == nil {
@@ -100,7 +99,8 @@ func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 		}
 	}()
 	slot.Store(t)
-	if result = p.handler(t.ctx, t.job); result != nil {
+	ctx = p.worker.client.consumeHook(ctx, t.job.Record, p.worker.config.Group)
+	if result = p.handler(ctx, t.job); result != nil {
 		_ = result.Error() // panics here, and not later, for a nil pointer in the interface
 	}
 	returned = true
