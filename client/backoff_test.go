@@ -118,3 +118,17 @@ func TestMetadataChangeEndsABackoff(t *testing.T) {
 		}
 	})
 }
+
+func TestLateRecordGetsItsWholeDeliveryTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNetwork)
+		p := n.producer(n.connect(t, Config{}), ProducerConfig{ManualPartition: true})
+		n.refuses.Store(true)
+		n.send(p, 2, func(Result, error) {})
+		time.Sleep(110 * time.Second)
+		n.send(p, 1, nil)
+		time.Sleep(100 * time.Second)
+		n.refuses.Store(false)
+		n.check(p.Flush(t.Context()))
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -44,6 +45,7 @@ type conn struct {
 	reports     atomic.Bool               // the broker sends progress reports
 	heard       atomic.Bool               // bytes have moved since the monitor's last check
 	pingQueued  atomic.Bool               // out has a Ping
+	uploaded    atomic.Pointer[time.Time] // when a slow upload last moved
 	mutedUntil  atomic.Pointer[time.Time] // by a quota
 
 	mu           sync.Mutex
@@ -140,7 +142,7 @@ func (c *conn) writeLocked() {
 
 // run serves the connection after a delay, and then fails its requests.
 func (c *conn) run(delay time.Duration) {
-	if delay <= 0 || pause(c.ctx, delay) {
+	if c.awaitTurn(delay) {
 		began := time.Now()
 		c.pool.running.Go(c.monitor)
 		c.fail(c.serve())
@@ -155,6 +157,17 @@ func (c *conn) run(delay time.Duration) {
 		request.respond(nil, context.Cause(c.ctx))
 	}
 	c.pool.onPush(nil)
+}
+
+// awaitTurn reports whether the connection may be dialed after a delay. Meanwhile, another may have found the address
+// unreachable.
+func (c *conn) awaitTurn(delay time.Duration) bool {
+	if delay > 0 && pause(c.ctx, delay+rand.N(retryBackoff)) {
+		if _, err := c.pool.gates.admit(c.address, time.Now()); err != nil {
+			c.cancel(err)
+		}
+	}
+	return !c.failed()
 }
 
 // noteFailure counts the end of a connection, and delays the next one if this one did not last.
@@ -241,6 +254,7 @@ func (c *conn) dispatch(f *frame) error {
 	}
 	defer f.release()
 	if f.Kind == wire.KindProgress && f.ID == 0 {
+		c.uploaded.Store(new(time.Now()))
 		return nil
 	}
 	if f.Kind == wire.KindThrottled {

@@ -129,11 +129,18 @@ func (c *conn) write(out []byte) (written int, err error) {
 			n, err = c.socket.Write(rest[:writeStepBytes])
 			if err == nil && time.Since(began) >= blockedWriteMin {
 				c.heard.Store(true)
+				c.uploaded.Store(new(time.Now()))
 			}
 		}
 		written += n
 	}
 	return written, err
+}
+
+// uploading reports whether the connection works, and is busy with sending.
+func (c *conn) uploading(now time.Time) bool {
+	at := c.uploaded.Load()
+	return at != nil && now.Sub(*at) < c.pool.config.BrokerTimeout && !c.failed()
 }
 
 // silence is the state of a monitor.

@@ -115,11 +115,12 @@ func TestOverloadedLinkStillStoresRecords(t *testing.T) {
 			if second == 300 {
 				before = c.Stats().RecordsProduced
 			}
-			n.send(p, 32, nil)
+			n.send(p, 128, nil)
 			time.Sleep(time.Second)
 		}
 		if produced, capacity := c.Stats().RecordsProduced-before, int64(600*16); produced < capacity*6/10 {
 			t.Errorf("%d records were acknowledged over a link that carries %d", produced, capacity)
 		}
+		n.wantLogged(errLinkTooSlow.Error())
 	})
 }

@@ -185,11 +185,6 @@ func (p *Producer) abort() {
 	p.stopAdmitting()
 	for _, t := range p.topics {
 		for _, part := range t.partitions {
-			for _, b := range part.queue {
-				if !b.done {
-					p.abandoned += len(b.callbacks)
-				}
-			}
 			part.failAll(ErrClosed)
 		}
 	}

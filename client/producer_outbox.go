@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -26,6 +27,7 @@ type batchState struct {
 	bytes     int // counted in the buffer
 	created   time.Time
 	sequenced bool // it has sequence numbers and takes no more records
+	aged      bool // it takes no more records, because they would expire with its first one
 	callsBack bool // it has callbacks of the application
 	unwatched bool // it has records whose failure neither a callback nor a waiter gets
 	done      bool
@@ -159,6 +161,9 @@ func (p *Producer) finish(done []*batch) {
 		}
 		counters.recordsFailed.Add(int64(records))
 		p.undeliveredFailed += records
+		if errors.Is(b.err, ErrClosed) {
+			p.abandoned += records
+		}
 		if b.unwatched {
 			p.unreported = cmp.Or(p.unreported, b.err)
 		}

@@ -25,17 +25,18 @@ type partition struct {
 	id       wire.Partition
 	leader   string
 
-	queue     []*batch
-	sent      int // queue[:sent] were sent since the last rewind
-	inFlight  int
-	conn      *conn // of the batches in flight
-	pipelined bool  // the last response was a success
-	lingering bool  // the newest batch is held back
-	rewinding bool
-	backoff   bool // wait for the first tick after retryAt
-	retryAt   time.Time
-	delay     backoff
-	lastErr   error
+	queue      []*batch
+	sent       int // queue[:sent] were sent since the last rewind
+	inFlight   int
+	conn       *conn // of the batches in flight
+	pipelined  bool  // the last response was a success
+	lingering  bool  // the newest batch is held back
+	rewinding  bool
+	backoff    bool // wait for the first tick after retryAt
+	retryAt    time.Time
+	delay      backoff
+	lastErr    error
+	overloaded int // consecutive expiries of batches that were still being uploaded
 
 	producerID int64
 	epoch      int16 // negative once exhausted
@@ -45,7 +46,7 @@ type partition struct {
 // openBatch returns the batch that has room for another record, or nil.
 func (p *partition) openBatch(bytes, batchBytes int) *batch {
 	if n := len(p.queue); n > 0 {
-		if b := p.queue[n-1]; !b.sequenced && b.builder.PlainBytes()+bytes <= batchBytes {
+		if b := p.queue[n-1]; !b.sequenced && !b.aged && b.builder.PlainBytes()+bytes <= batchBytes {
 			return b
 		}
 	}
@@ -152,7 +153,7 @@ func (p *partition) settle(b *batch, err error) {
 	p.rewinding, p.pipelined = p.rewinding || err != nil, err == nil
 	switch {
 	case err == nil:
-		b.done, p.lastErr, p.delay = true, nil, backoff{}
+		b.done, p.lastErr, p.delay, p.overloaded = true, nil, backoff{}, 0
 	case retriable(err):
 		p.backOff(err)
 		if p.lastErr == nil || !errors.Is(err, errAbandoned) { // that would hide the cause, such as a rejected password

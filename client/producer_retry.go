@@ -10,7 +10,13 @@ import (
 // retryWarningAge is how long records are retried before a warning. It outlasts a routine leader change.
 const retryWarningAge = 15 * time.Second
 
-var errAbandoned = errors.New("no response before the delivery timeout or a leader change")
+// batchAgeShare is the share of DeliveryTimeout for which a waiting batch takes more records, after its Linger.
+const batchAgeShare = 128
+
+var (
+	errAbandoned   = errors.New("no response before the delivery timeout or a leader change")
+	errLinkTooSlow = errors.New("the network carries less than the producer sends")
+)
 
 // maintain retries and expires batches, and fails the remaining ones when the producer ends.
 func (p *Producer) maintain() {
@@ -103,8 +109,14 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	if len(p.queue) == 0 {
 		return
 	}
+	newest, config := p.queue[len(p.queue)-1], &p.producer.config
+	newest.aged = now.Sub(newest.created) > p.producer.linger.duration+config.DeliveryTimeout/batchAgeShare
 	expired := p.queue[0].expired(now)
 	switch {
+	case p.inFlight > 0 && expired && p.conn.uploading(now):
+		p.overloaded++
+		p.lastErr = errLinkTooSlow
+		p.conn.fail(errAbandoned)
 	case p.inFlight > 0 && (expired || p.leader != p.conn.address && !p.producer.mustKeep(p.conn)):
 		p.conn.fail(errAbandoned)
 	case p.inFlight > 0 && p.leader != p.conn.address:
@@ -126,6 +138,11 @@ func (p *partition) expire(now time.Time) {
 	err := ErrTimeout
 	if p.lastErr != nil {
 		err = fmt.Errorf("%w (last error: %w)", err, p.lastErr)
+	}
+	// On a link that is overloaded for long, each batch would be sent just before its deadline, and none would arrive in
+	// time. The batches that are closest to it make way.
+	if p.overloaded > 1 {
+		now, p.overloaded = now.Add(p.producer.config.DeliveryTimeout/2), 0
 	}
 	for _, b := range p.queue {
 		if b.sequenced || b.expired(now) {
