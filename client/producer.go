@@ -82,6 +82,7 @@ type Producer struct {
 	running sync.WaitGroup
 	txn     transaction
 	runner  callbackRunner
+	waiters *sync.Pool // not shared, because a channel must stay in its testing/synctest bubble
 
 	mu       sync.Mutex
 	epoch    int16 // that new partitions start with; negative once exhausted
@@ -128,7 +129,7 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	}
 	p.serial = c.counters.producers.Add(1)
 	p.drained, p.stopped, p.ended = make(chan struct{}), make(chan struct{}), make(chan struct{})
-	p.deliverable = newSignal()
+	p.deliverable, p.waiters = newSignal(), &sync.Pool{New: newWaiter}
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
 	p.openLedger()
 	p.conns = newPool(p.ctx, c, c.metadata.onPush)
@@ -160,7 +161,7 @@ type waiter struct {
 	done   chan error
 }
 
-var waiters = sync.Pool{New: func() any { return &waiter{done: make(chan error, 1)} }}
+func newWaiter() any { return &waiter{done: make(chan error, 1)} }
 
 // recipient says who gets the result of a record.
 type recipient struct {
@@ -178,13 +179,13 @@ func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
 }
 
 func (p *Producer) produceAndWait(ctx context.Context, r *Record) (Result, error) {
-	w := waiters.Get().(*waiter)
+	w := p.waiters.Get().(*waiter)
 	if err := p.produce(ctx, r, recipient{waiter: w}); err != nil {
 		return noResult, err
 	}
 	select {
 	case err := <-w.done:
-		defer waiters.Put(w)
+		defer p.waiters.Put(w)
 		return w.result, err
 	case <-ctx.Done():
 		return noResult, context.Cause(ctx)
