@@ -20,6 +20,7 @@ func TestClosing(t *testing.T) {
 		clientCloseEndsCalls,
 		produceRacesWithClose,
 		closeKeepsDeadlineInSilence,
+		closeOutlastsStuckCallback,
 		callbackClosesClient,
 	)
 }
@@ -98,6 +99,15 @@ func closeKeepsDeadlineInSilence(f *fixture) {
 		}
 		_ = f.receive(inBackground(func() error { return closeWithin(context.Background()) }))
 	}
+}
+
+// Close must keep its deadline although a callback does not return.
+func closeOutlastsStuckCallback(f *fixture) {
+	f.create(1)
+	p, stuck := f.producer(client.ProducerConfig{}), make(chan struct{})
+	defer close(stuck)
+	f.check(p.ProduceAsync(f.ctx, f.numbered(0), func(client.Result, error) { <-stuck }))
+	f.wantErr(f.receive(inBackground(func() error { return p.Close(f.within(200 * time.Millisecond)) })), context.DeadlineExceeded)
 }
 
 // A callback that closes the client, as after a fatal error, must not wait for itself.
