@@ -19,7 +19,8 @@ func TestCallbacksAndLag(t *testing.T) {
 		name       string
 		partitions int32
 		run        func(*fixture)
-	}{{"rebalance", 2, commitsWhenRevoked}, {"close", 1, revokesInClose}, {"close with a transaction", 1, revokesWithTransaction}, {"lost", 1, announcesLoss}, {"lag", 1, reportsLag}} {
+	}{{"rebalance", 2, commitsWhenRevoked}, {"close", 1, revokesInClose}, {"close with a transaction", 1, revokesWithTransaction}, {"lost", 1, announcesLoss}, {"lag", 1, reportsLag},
+		{"commits during a rebalance", 2, commitsDuringRebalance}} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			test.run(newFixture(t, broker.Address, client.Config{Brokers: []string{address}}, client.TopicConfig{Partitions: test.partitions}))
@@ -58,6 +59,40 @@ func commitsWhenRevoked(f *fixture) {
 	ends, err := f.Offsets(f.ctx, f.topic, client.Latest())
 	f.check(err)
 	f.wantCommitted(f.topic, ends...)
+}
+
+// A goroutine keeps committing offset 1 or 2 for each partition, and must not overwrite the offset of the next owner.
+func commitsDuringRebalance(f *fixture) {
+	first := f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true})
+	f.pollUntil(first, func() bool { return len(first.Offsets()) == 2 })
+	var committers sync.WaitGroup
+	defer committers.Wait()
+	ctx, stop := context.WithCancel(f.ctx)
+	defer stop()
+	for _, p := range first.Assignment() {
+		committers.Go(func() {
+			for n, tick := int64(0), time.Tick(time.Millisecond); ctx.Err() == nil; n++ {
+				<-tick
+				err := first.CommitOffsets(ctx, map[client.TopicPartition]int64{p: 1 + n%2})
+				if err != nil && ctx.Err() == nil && !errors.Is(err, client.ErrNotAssigned) {
+					f.Error(err)
+				}
+			}
+		})
+	}
+	second := f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true,
+		OnAssigned: func(_ context.Context, c *client.Consumer, partitions []client.TopicPartition) {
+			f.check(c.Pause(partitions...))
+		}})
+	for len(second.Assignment()) == 0 {
+		f.check(errors.Join(f.tryPoll(first), f.tryPoll(second)))
+	}
+	moved := second.Assignment()[0]
+	f.check(second.CommitOffsets(f.ctx, map[client.TopicPartition]int64{moved: 0}))
+	f.wantErr(first.CommitOffsets(f.ctx, map[client.TopicPartition]int64{moved: 3}), client.ErrNotAssigned)
+	if offsets, err := f.CommittedOffsets(f.ctx, f.topic, f.topic); err != nil || offsets[moved.Partition] != 0 {
+		f.Errorf("offsets are %v (%v)", offsets, err)
+	}
 }
 
 // revokesInClose stands for a deferred Close after the second record has failed.

@@ -141,6 +141,7 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"poll send abort swap poll send commit-fails rewind",
 		"poll send abort poll send abort send commit-fails rewind",
 		"poll send poll abort send commit-fails rewind",
+		"poll send abort poll send-all commit-fails rewind",
 		"poll send abort commit-fails commit-output poll send commit-fails rewind",
 		"poll send abort poll send commit-fails abort send commit-fails rewind",
 		"assigned poll send swap send commit-fails rewind swap abort",
