@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ringlog/group"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -87,7 +86,7 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		response = &wire.Failure{Message: "injected"}
 	}
 	if b.groupGone.Load() && (request.Kind == wire.KindHeartbeat || request.Kind == wire.KindCommitV2) {
-		header.Code, response = wire.CodeInvalidRequest, &wire.Failure{Message: group.ErrGroupNotFound.Error()}
+		header.Code, response = wire.CodeInvalidRequest, &wire.Failure{Message: "group: there is no group of that id"}
 	}
 	out <- codec.AppendFrame(nil, header, response)
 }
