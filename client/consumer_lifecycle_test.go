@@ -131,21 +131,11 @@ func (f *fixture) blockedPoll(c *client.Consumer) <-chan error {
 	done := make(chan error, 1)
 	ctx, waits := context.WithCancel(f.ctx)
 	go func() {
-		_, err := c.Poll(signalOnWait{f.ctx, waits})
+		_, err := c.Poll(cancelOnWait{f.ctx, waits})
 		done <- err
 	}()
 	<-ctx.Done()
 	return done
-}
-
-type signalOnWait struct {
-	context.Context
-	signal context.CancelFunc
-}
-
-func (c signalOnWait) Done() <-chan struct{} {
-	c.signal()
-	return c.Context.Done()
 }
 
 func commitsDuringPoll(f *fixture) {

@@ -21,7 +21,7 @@ func (f *fixture) wantCommitted(group string, want ...int64) {
 	}
 }
 
-// cancelOnWait is a context that ends when somebody waits for it.
+// cancelOnWait is a context that calls cancel when somebody waits for it.
 type cancelOnWait struct {
 	context.Context
 	cancel context.CancelFunc
