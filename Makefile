@@ -70,6 +70,8 @@ SEEDS ?= 2000
 STORM_FRAMES ?= 1000000
 # The length of `make aging`, at least 10m.
 AGING_DURATION ?= 2h
+# The length of `make client-seeds`.
+CLIENT_SEEDS_DURATION ?= 2h
 
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_QUICK = -race '-gcflags=all=$(NO_INLINING)'
@@ -98,7 +100,7 @@ space := $(subst ,, )
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
 .PHONY: build run release install dist check quick programs test plain plain-quick giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
-  fuzz kill cut kernels chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks storebench niclab soak clean
+  fuzz kill cut kernels chaos aging client-seeds explore explore-routine accept clients tier deploy-test tools census bench benchmarks storebench niclab soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -232,6 +234,9 @@ chaos: tools build ## brokers in network namespaces under process, network and d
 aging: build ## one cluster under steady churn and restarts; fails if its costs keep rising; Linux only
 	$(GO) test ./test/agingtest -count=1 -v -timeout=0 -args -binary="$(CURDIR)/bin/ringlog" -duration=$(AGING_DURATION)
 
+client-seeds: ## random programs that use the native client, on a simulated network, from fresh seeds
+	$(GO) test ./test/clientsim -count=1 -v -timeout=0 -args -first=0 -duration=$(CLIENT_SEEDS_DURATION)
+
 explore: build ## random histories of operator events on real clusters; EXPLORE holds flags, see docs/internals/testing.md
 	$(GO) run ./tools/explorer -binary bin/ringlog -seed 0 -duration 20m $(EXPLORE)
 
@@ -275,7 +280,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build plain cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; needs root
+soak: tools build plain cross examples planted race fuzz clients tier deploy-test cut kernels aging client-seeds explore explore-routine ## days on two cores, hours with SEEDS=20; needs root
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h $(PLANTED_RUN) $(PLANTED_PACKAGES)
 	$(GO) test -race -p 1 -count=1 -timeout=3h ./test/cuttest ./engine/store ./test/killtest \

@@ -106,6 +106,7 @@ var arrows = []arrow{
 	{"test/kit/testenv", []string{"internal/base/fsinfo"}, "any test may use it"},
 	{"test/kit/...", []string{"admin/drill/devcluster", "admin/drill/loopdev"}, "test helpers run the binary and do not link the broker"},
 	{"test/sim", append([]string{"engine/...", "engine/replica", "group/coord", "group", "cluster/controller", "raftctl/raftnode", "replication"}, leaves...), "the simulation runs only code without goroutines"},
+	{"test/clientsim", append([]string{"client", "admin/drill/history", "frontend/...", "broker", "engine/...", "group"}, leaves...), "it assembles brokers without sockets or a quorum"},
 	{"test/cuttest", []string{"engine", "engine/replica", "record"}, "power is cut under the engine with the replica that it will run, and nothing above"},
 	{"test/nativetest", []string{"client", "server/servertest"}, "it runs the native client against brokers in its own process"},
 	{"test/releasetest", []string{"engine/store", "client", "record", "raftctl", "admin/...", "admin/drill/...", "broker/mirror", "broker/tier/..."}, "it reaches brokers as the other suites do, and opens released stores with the library"},

@@ -1,0 +1,237 @@
+package clientsim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"ringlog/client"
+)
+
+const readersGroup = "readers"
+
+// member is a consumer of readersGroup. Between them, the members must process every record.
+type member struct {
+	*receiver
+	// backlog, with a deferring member, has the records that other goroutines would be processing.
+	defers     bool
+	backlog    []delivery
+	finished   map[client.TopicPartition]int64
+	checkOwned func([]delivery) // optional
+}
+
+func groupMemberRole(p *process, name string) role {
+	l := &p.world.ledger
+	p.world.goals.add(consuming, func() (missing string) {
+		l.locked(func() {
+			for _, topic := range []string{eventsTopic, bulkTopic} {
+				if record := l.firstMissing(topic, func(_ *partitionLog, s *stored) bool { return s.processed }); record != "" {
+					missing = "no member of the group has processed " + record
+				}
+			}
+		})
+		return missing
+	})
+	static := p.dice.chance(20)
+	return func(a *actor) {
+		for a.active() {
+			m := &member{defers: a.dice.chance(25), finished: map[client.TopicPartition]int64{}}
+			config := a.consumerConfig(eventsTopic, bulkTopic)
+			config.Group, config.ManualCommit, config.MaxPollInterval = readersGroup, m.defers || a.dice.chance(30), 30*time.Second
+			if static {
+				config.InstanceID = name
+			}
+			if a.dice.chance(20) {
+				config.Topics, config.TopicPattern = nil, "events|bulk"
+			}
+			if m.defers || a.dice.chance(40) {
+				config.OnRevoked = m.onRevoked
+			}
+			if a.dice.chance(30) {
+				m.addOnAssigned(&config)
+			}
+			if m.receiver = a.newReceiver(config); m.receiver == nil {
+				return
+			}
+			m.read()
+			if a.errs() && config.OnRevoked == nil {
+				a.abandon(m.close)
+			} else {
+				a.release(m.close)
+			}
+		}
+	}
+}
+
+func (m *member) read() {
+	if m.defers && m.dice.chance(50) {
+		defer m.commitInBackground()()
+	}
+	for m.active() && m.step() {
+	}
+}
+
+func (m *member) process(deliveries []delivery) {
+	m.world.ledger.locked(func() {
+		for _, d := range deliveries {
+			d.processed = true
+			m.finished[d.TopicPartition] = d.offset + 1
+		}
+	})
+}
+
+// step reports whether the program keeps the consumer.
+func (m *member) step() bool {
+	deliveries, _ := m.poll() // which may be repeated after any error
+	if m.checkOwned != nil {
+		m.checkOwned(deliveries)
+	}
+	r := m.dice
+	switch {
+	case m.defers:
+		m.stepDeferring(deliveries)
+		return true
+	case len(deliveries) > 0 && m.errs():
+		m.world.logf("%s fails while it processes", m.name)
+		m.process(deliveries[:r.IntN(len(deliveries))])
+		if r.chance(50) { // this Poll confirms nothing
+			ended, cancel := context.WithCancel(m.ctx)
+			cancel()
+			_, _ = m.consumer.Poll(ended)
+		}
+		return false
+	case len(deliveries) > 0 && m.errs():
+		m.think(2 * m.config.MaxPollInterval)
+	}
+	m.process(deliveries)
+	if len(deliveries) > 0 && m.config.ManualCommit || r.chance(5) {
+		_ = m.call("Commit", m.run.config.RetryTimeout, m.consumer.Commit)
+	}
+	if m.world.calm.Load() {
+		return true
+	}
+	switch choice, assigned := r.IntN(100), m.consumer.Assignment(); {
+	case choice < 2:
+		m.pauseBriefly(func() []delivery {
+			deliveries, _ := m.poll()
+			m.process(deliveries)
+			return deliveries
+		})
+	case choice < 3 && len(assigned) > 0:
+		_ = m.seek(pick(r, assigned...), client.Earliest())
+	case choice < 4:
+		return false
+	}
+	return true
+}
+
+func (m *member) stepDeferring(deliveries []delivery) {
+	var done []delivery
+	m.world.ledger.locked(func() {
+		m.backlog = append(m.backlog, deliveries...)
+		count := m.dice.IntN(len(m.backlog) + 1)
+		if len(deliveries) == 0 {
+			count = len(m.backlog)
+		}
+		done, m.backlog = m.backlog[:count:count], m.backlog[count:]
+	})
+	if len(done) == 0 {
+		return
+	}
+	m.process(done)
+	var offsets map[client.TopicPartition]int64
+	m.world.ledger.locked(func() { offsets = maps.Clone(m.finished) })
+	_ = m.call("CommitOffsets", m.run.config.RetryTimeout, func(ctx context.Context) error { return m.consumer.CommitOffsets(ctx, offsets) })
+}
+
+func (m *member) enterCallback() (leave func()) {
+	m.callbacks.Add(1)
+	return func() { m.callbacks.Add(1) }
+}
+
+// misbehave may panic or hang. Callbacks run on other goroutines than the actor, so it has dice of its own.
+func (m *member) misbehave(callback string) {
+	w := m.world
+	r := w.dice(fmt.Sprint(m.name, " ", m.callbacks.Load()))
+	if !r.chance(m.careless) || w.calm.Load() {
+		return
+	}
+	if r.chance(50) {
+		w.logf("%s panics in %s", m.name, callback)
+		panic(errPanicked)
+	}
+	w.logf("%s hangs in %s", m.name, callback)
+	w.closeRanOut.Store(true) // a Close may have to do without it
+	<-time.After(r.between(0, hangMax))
+}
+
+func (m *member) onRevoked(ctx context.Context, consumer *client.Consumer, partitions []client.TopicPartition) {
+	defer m.enterCallback()()
+	w := m.world
+	w.logf("%s loses %v", m.name, partitions)
+	offsets := map[client.TopicPartition]int64{}
+	w.ledger.locked(func() {
+		m.backlog = slices.DeleteFunc(m.backlog, func(d delivery) bool { return slices.Contains(partitions, d.TopicPartition) })
+		for _, p := range partitions {
+			if offset, ok := m.finished[p]; ok {
+				offsets[p] = offset
+				delete(m.finished, p)
+			}
+		}
+	})
+	m.misbehave("OnRevoked")
+	var err error
+	if m.defers {
+		err = consumer.CommitOffsets(ctx, offsets)
+	} else {
+		err = consumer.Commit(ctx)
+	}
+	if ctx.Err() == nil {
+		w.checkError(m.name, "a commit in OnRevoked", err)
+	}
+}
+
+// tailRole has a group of its own that starts at Latest(). It must get each record that is sent after its first NewConsumer.
+// In a recreated topic the group may have no offset, so the next NewConsumer counts as the first.
+func tailRole(p *process, name string) role {
+	l := &p.world.ledger
+	first, got, creations := math.MaxInt, map[*send]bool{}, 0
+	p.world.goals.add(consuming, func() (missing string) {
+		l.locked(func() {
+			has := func(_ *partitionLog, s *stored) bool { return s.id < first || got[s.send] }
+			if record := l.firstMissing(eventsTopic, has); record != "" {
+				missing = name + " has not got " + record
+			}
+		})
+		return missing
+	})
+	return func(a *actor) {
+		for a.active() {
+			config := a.consumerConfig(eventsTopic)
+			config.Group, config.Start = name, client.Latest()
+			var before int
+			l.locked(func() { before = l.creations })
+			c := a.newReceiver(config)
+			if c == nil {
+				return
+			}
+			l.locked(func() {
+				if creations != l.creations {
+					first, creations = len(l.sends), before
+				}
+			})
+			for a.active() && (a.world.calm.Load() || !a.dice.chance(10)) {
+				deliveries, _ := c.poll()
+				l.locked(func() {
+					for _, d := range deliveries {
+						got[d.send] = true
+					}
+				})
+			}
+			a.release(c.close)
+		}
+	}
+}
