@@ -26,6 +26,8 @@ var released = map[FeatureLevel]struct{ features, commands, sections string }{
 		"queue-starts copy-sources streams-groups client-metrics delegation-tokens kerberos-replays lost-markers kept-security]",
 		"[102 108 111 114 115 116 117 118 120 125 126 130 141 142 143 171 183 184 192 195 196 197 199 200 201 202]", "[24 26 30 32 33 41 42 44 45 46 61 73 74 81 82 87 91]"},
 	4: {"[hold-retention]", "[]", "[]"},
+	5: {"[key-stores ignored-settings]", "[]", "[]"},
+	6: {"[queue-defaults dead-jobs kept-retention default-security mirror-resets frontend-calls disk-latency]", "[]", "[]"},
 }
 
 func TestNothingIsAddedToAReleasedLevel(t *testing.T) {

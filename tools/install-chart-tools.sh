@@ -31,8 +31,8 @@ if [ ! -d "$to/debian" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null;
   rm -r "$stage"
 fi
 
-# The source of the release that the tests upgrade from, 0.8.0. They have no network, and skip that in a shallow clone.
-release=36ac7c71
+# The source of the release that the tests upgrade from, 0.9.0. They have no network, and skip that in a shallow clone.
+release=c0ae8bc8
 if [ ! -d "$to/$release" ] && git cat-file -e "$release^{commit}" 2>/dev/null; then
   stage=$(mktemp -d "$to/unpacking.XXXXXX")
   git archive $release | tar -xof - -C "$stage"

@@ -9,8 +9,8 @@ import (
 
 const (
 	// releaseSource is where tools/install-chart-tools.sh unpacks that release.
-	releaseSource  = tools + "36ac7c71/"
-	releaseVersion = "0.8.0"
+	releaseSource  = tools + "c0ae8bc8/"
+	releaseVersion = "0.9.0"
 
 	noHistory = "THE UPGRADE IS NOT TESTED: the release is not in the git history; use a full clone (git fetch --unshallow)"
 )
@@ -26,7 +26,7 @@ func testUpgradeFromRelease(n namespace) {
 	n.expectVersion(releaseVersion)
 
 	w := n.startWriter(n.client())
-	must(n.t, n.upgrade(sharedNode, "--set=networkPolicy.clientNamespaces={*}"))
+	must(n.t, n.upgrade(sharedNode))
 	n.awaitRollout()
 	n.awaitDeleted(old...)
 	n.expectVersion(strings.TrimSpace(read(n.t, root+"cmd/ringlog/VERSION")))

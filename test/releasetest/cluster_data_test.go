@@ -23,7 +23,7 @@ import (
 )
 
 // clusterFixture is the data of three brokers and their remote store. From firstWithQueues on each has two disks, and
-// there are a dedicated controller, a queue, a mirror and the mirror's source.
+// there are a dedicated controller, a queue, a mirror and the mirror's source. From firstAtLevel6 on there are dead jobs.
 type clusterFixture struct {
 	name string
 	// basePort is fixed, because the metadata records the nodes' addresses and a node dials them. No other test
@@ -46,6 +46,7 @@ type storedCluster struct {
 	dir, sasl string
 	admin     *kadm.Client
 	extended  bool
+	keepsDead bool
 	source    installation
 }
 
@@ -116,6 +117,7 @@ func (f clusterFixture) sasl(id int32) string { return f.address(4*devcluster.No
 func (f clusterFixture) attach(t *testing.T, release string, cluster *devcluster.Cluster, dir string) storedCluster {
 	binary, extended := binaryUnderTest(t), since(firstWithQueues, release)
 	c := storedCluster{Cluster: cluster, operator: operate(t, binary, cluster.Nodes[0]), dir: dir, sasl: f.sasl(1), extended: extended}
+	c.keepsDead = since(firstAtLevel6, release)
 	if extended {
 		c.source = installAt(t, binary, filepath.Join(dir, "source"))
 		c.source.Address, c.source.brokers = f.address(devcluster.Ports-2), f.address(devcluster.Ports-2) // the mirror records it
@@ -193,14 +195,10 @@ func (c storedCluster) contents() (lines []string) {
 		topics = slices.Concat(topics, queueTopics, []string{"remote"})
 		lines = append(c.queueSettings(), c.describe("group describe readers")...)
 	}
-	lines = append(lines, c.records(topics...)...)
-	for _, line := range []string{"user list", "acl list", "quota list"} {
-		seen := map[string]int{}
-		walkJSON(c.t, c.client("", line+" --json"), func(path, value string) {
-			lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, seen[path], path, value))
-			seen[path]++
-		})
+	if c.keepsDead {
+		lines = append(lines, c.deadJobs()...)
 	}
+	lines = slices.Concat(lines, c.records(topics...), c.fields("user list", "acl list", "quota list"))
 	return slices.Concat(lines, c.describe("group describe billing"), c.describeTopics("orders", "archive"))
 }
 
@@ -282,6 +280,7 @@ func (f clusterFixture) record(t *testing.T) {
 	c.source.Restart()
 	c.start()
 	c.populateQueue()
+	c.populateDeadJobs()
 	c.populateMirror(c.source.operator)
 	c.populate(f.transactionTimeout)
 	writeBaseline(t, f.listing(*record), append(c.contents(), c.recordBackOff()...))
@@ -331,6 +330,9 @@ func (f clusterFixture) open(t *testing.T, release string) {
 		c.expectRoles(status)
 		c.resumeQueue(listing)
 		c.resumeMirror(c.source.operator)
+	}
+	if c.keepsDead {
+		c.redriveDeadJobs()
 	}
 
 	must(t, c.beginTransaction("open", time.Minute).EndTransaction(t.Context(), kgo.TryCommit))

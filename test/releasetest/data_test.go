@@ -76,6 +76,18 @@ func (in operator) describe(commands ...string) (lines []string) {
 	return lines
 }
 
+// fields returns one line for each value that the commands print.
+func (in operator) fields(commands ...string) (lines []string) {
+	for _, line := range commands {
+		seen := map[string]int{}
+		walkJSON(in.t, in.client("", line+" --json"), func(path, value string) {
+			lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, seen[path], path, value))
+			seen[path]++
+		})
+	}
+	return lines
+}
+
 // describeTopics returns what describe would for each topic, but runs only one command.
 func (in operator) describeTopics(topics ...string) (lines []string) {
 	for _, description := range decode[[]json.RawMessage](in, "topic describe "+strings.Join(topics, " ")) {
@@ -121,6 +133,7 @@ func TestReleasedDataOpens(t *testing.T) {
 
 // standaloneFixture is the data of one broker. From firstWithQueues on it has two disks, an interrupted move, a relaxed
 // topic and a queue. From firstAtLevel4 on it has mountedFiles and, if killed, a staging file of full size.
+// From firstAtLevel6 on it has dead jobs, and a retention setting that only ringlog.expiry remembers.
 type standaloneFixture struct {
 	release, name string
 	end           func(installation)
@@ -130,15 +143,15 @@ func (f standaloneFixture) extended() bool  { return since(firstWithQueues, f.re
 func (f standaloneFixture) archive() string { return baseline(f.release, f.name+".tar.gz") }
 func (f standaloneFixture) listing() string { return baseline(f.release, f.name+".txt") }
 
-func (f standaloneFixture) install(t *testing.T) (in installation, dir string) {
+func (f standaloneFixture) install(t *testing.T, flags ...string) (in installation, dir string) {
 	dir = filepath.Join(t.TempDir(), "data")
 	if since(firstAtLevel4, f.release) && f.name == "killed" {
-		return installAt(t, binaryUnderTest(t), twoDisks(dir), largeJournal), dir
+		flags = append(flags, largeJournal)
 	}
 	if f.extended() {
-		return installAt(t, binaryUnderTest(t), twoDisks(dir)), dir
+		return installAt(t, binaryUnderTest(t), twoDisks(dir), flags...), dir
 	}
-	return installAt(t, binaryUnderTest(t), dir), dir
+	return installAt(t, binaryUnderTest(t), dir, flags...), dir
 }
 
 // mountedFiles is a line of ringlog.properties. Outside the image, only an operator adds it.
@@ -151,8 +164,19 @@ func readProperties(t *testing.T, dir string) (path, text string) {
 	return path, string(data)
 }
 
+// A fixture is recorded with a configuration file that has keptRetention, and is opened without that file.
+const keptRetention, keptRetentionValue = "log.cleaner.delete.retention.ms", "2592000000"
+
+func (in operator) expectKeptRetention() {
+	in.t.Helper()
+	in.awaitOutput("cluster expiry --json", true, keptRetention)
+	in.awaitOutput("topic describe table --all-configs --json", true, keptRetentionValue)
+}
+
 func (f standaloneFixture) record(t *testing.T) {
-	in, dir := f.install(t)
+	config := filepath.Join(t.TempDir(), "server.properties")
+	must(t, os.WriteFile(config, []byte(keptRetention+"="+keptRetentionValue+"\n"), 0o600))
+	in, dir := f.install(t, "--config", config)
 	in.Restart()
 	in.Stop()
 	path, properties := readProperties(t, dir)
@@ -160,7 +184,8 @@ func (f standaloneFixture) record(t *testing.T) {
 	in.Restart()
 	in.populate()
 	in.populateQueue()
-	lines := slices.Concat(in.contents(queueTopics...), in.queueSettings(), in.recordBackOff())
+	in.populateDeadJobs()
+	lines := slices.Concat(in.contents(queueTopics...), in.queueSettings(), in.deadJobs(), in.recordBackOff())
 	writeBaseline(t, f.listing(), append(lines, in.endDuringMove(f)))
 	pack(t, f.archive(), dir, ".")
 }
@@ -176,6 +201,9 @@ func (f standaloneFixture) open(t *testing.T) {
 		if f.extended() {
 			in.resumeQueue(f.listing())
 			in.repeatMove()
+		}
+		if since(firstAtLevel6, f.release) {
+			in.redriveDeadJobs()
 		}
 		if *record == "" {
 			in.sendRejectedRequests()
@@ -198,11 +226,16 @@ func (f standaloneFixture) open(t *testing.T) {
 // check starts the broker and compares its contents with the listing.
 func (f standaloneFixture) check(in installation) {
 	in.Restart()
-	if f.extended() {
-		expectContents(in.t, f.listing(), slices.Concat(in.contents(queueTopics...), in.queueSettings(), []string{in.relaxedContents()}))
-	} else {
+	if !f.extended() {
 		expectContents(in.t, f.listing(), in.contents())
+		return
 	}
+	present := slices.Concat(in.contents(queueTopics...), in.queueSettings(), []string{in.relaxedContents()})
+	if since(firstAtLevel6, f.release) {
+		present = append(present, in.deadJobs()...)
+		in.expectKeptRetention()
+	}
+	expectContents(in.t, f.listing(), present)
 }
 
 // expectContents reports each line of a listing that is not present.

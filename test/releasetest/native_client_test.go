@@ -12,10 +12,10 @@ import (
 	"ringlog/test/kit/ringlogtest"
 )
 
-// Transactions, a Linger and concurrent callers of Produce send ProduceMany, which these releases reject.
+// Transactions, a Linger and concurrent callers of Produce send ProduceMany, which 0.8.0 rejects.
 func TestProduceManyAgainstOlderBrokers(t *testing.T) {
 	t.Parallel()
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, previous), Flags: []string{"--set", "transaction.state.log.num.partitions=1"}})
+	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstAtLevel5), Flags: []string{"--set", "transaction.state.log.num.partitions=1"}})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c, err := client.Dial(ctx, client.Config{Brokers: []string{address}, RetryTimeout: 2 * time.Minute})

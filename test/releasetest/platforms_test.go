@@ -6,8 +6,10 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"maps"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,7 +28,9 @@ var apiPlatform = platform{"linux", "arm64", ""}
 func TestEveryPlatformTypeChecksAndKeepsTheGoAPI(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	c := typeChecker{t, sourceDir(t), token.NewFileSet(), map[string]*ast.File{}}
-	expectCompatibleAPI(t, c.checkModule(apiPlatform))
+	module, all := c.checkModule(apiPlatform)
+	t.Run("released examples", func(t *testing.T) { expectExamplesCompile(t, modulePath(module), all) })
+	expectCompatibleAPI(t, module)
 	if *record == "" {
 		others := []platform{{"darwin", "arm64", "giouring"}, {"freebsd", "amd64", "giouring"}, {"linux", "arm64", "giouring"}}
 		for _, target := range testenv.Volume(others[:1], others) {
@@ -42,8 +46,8 @@ type typeChecker struct {
 	parsed map[string]*ast.File // platforms share most files
 }
 
-// checkModule returns the module's own packages.
-func (c typeChecker) checkModule(target platform) (module []*types.Package) {
+// checkModule returns the module's own packages, and those together with their dependencies.
+func (c typeChecker) checkModule(target platform) (module, all []*types.Package) {
 	loaded, err := packages.Load(&packages.Config{
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedDeps, Dir: c.dir,
 		BuildFlags: []string{"-tags=" + target.tags}, Env: append(os.Environ(), "GOOS="+target.os, "GOARCH="+target.arch, "CGO_ENABLED=0"),
@@ -58,7 +62,7 @@ func (c typeChecker) checkModule(target platform) (module []*types.Package) {
 			module = append(module, checked[p])
 		}
 	}
-	return module
+	return module, slices.Collect(maps.Values(checked))
 }
 
 type importerFunc func(path string) (*types.Package, error)

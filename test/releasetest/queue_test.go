@@ -66,6 +66,26 @@ func (in operator) populateQueue() {
 	in.awaitOutput("consume dlq.jobs --until end", true, "rejected\nexhausted\n")
 }
 
+// populateDeadJobs leaves a dead job of each cause in a queue that has Ringlog's defaults and no dead-letter topic.
+func (in operator) populateDeadJobs() {
+	in.client("", "topic create tasks")
+	in.client("", "config set group keeper share.delivery.count.limit=2")
+	in.client("rejected\naccepted\nexhausted\n", "produce tasks")
+	results := map[string]error{"rejected": client.Reject(errors.New("bad task")), "exhausted": errors.New("failed")}
+	in.workUntil("keeper", "tasks", func(job client.Job, count int) (bool, error) { return count == 4, results[string(job.Value)] })
+	in.awaitOutput("queue describe keeper --json", true, `"dead": 2`)
+}
+
+// deadJobs lists the jobs of populateDeadJobs with their reasons, and the settings of their queue.
+func (in operator) deadJobs() []string {
+	return append(in.fields("queue redrive keeper"), in.describe("config list group keeper")...)
+}
+
+func (in operator) redriveDeadJobs() {
+	in.client("", "queue redrive keeper --execute")
+	in.expectJobs("keeper", "tasks", nil, "exhausted#1", "rejected#1")
+}
+
 type queueCounts struct {
 	Start, Lag, Waiting, Dead int64
 	InFlight                  int64 `json:"in_flight"`

@@ -29,18 +29,23 @@ const (
 	firstWithStore = "6683c24f"
 	// firstAtLevel5 has dynamic key stores, and version 2 of the store's catalog.
 	firstAtLevel5 = "36ac7c71"
+	// firstAtLevel6 has metadata format 11, dead jobs, the defaults of queues, and version 2 of ringlog.expiry.
+	firstAtLevel6 = "c0ae8bc8"
 	// oldestPeer is 0.8.0, the oldest release that can be in a cluster with this tree.
 	oldestPeer = firstAtLevel5
 	// previous is the release that clusters upgrade from, and whose Go API is kept.
-	previous = firstAtLevel5
+	previous = firstAtLevel6
 )
 
 // releases are in the order of their publication.
-var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap, firstWithStore, firstAtLevel5}
+var releases = []string{
+	"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap, firstWithStore, firstAtLevel5, firstAtLevel6,
+}
 
 // levels are the highest feature levels of the releases that have clusters.
 var levels = map[string]int16{
 	firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4, firstWithStore: 4, firstAtLevel5: 5,
+	firstAtLevel6: 6,
 }
 
 // openedLevel returns the feature level at which this tree serves a release's data.
@@ -90,13 +95,14 @@ func binaryUnderTest(t *testing.T) string {
 	return ringlogtest.Binary(t)
 }
 
-// checkout returns a temporary copy of a commit's files.
-func checkout(t *testing.T, commit string) string {
+// checkout returns a temporary copy of a commit's files, or of those at the given paths.
+func checkout(t *testing.T, commit string, paths ...string) string {
 	if exec.Command("git", "-C", moduleRoot, "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		t.Skipf(noHistory, commit)
 	}
 	dir := t.TempDir()
-	output(t, output(t, "", "git", "-C", moduleRoot, "archive", commit), "tar", "-xof", "-", "-C", dir)
+	archive := output(t, "", append([]string{"git", "-C", moduleRoot, "archive", commit}, paths...)...)
+	output(t, archive, "tar", "-xof", "-", "-C", dir)
 	return dir
 }
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"ringlog/engine/store"
-	"ringlog/internal/storedir"
+	"ringlog/engine/storedir"
 	"ringlog/record"
 )
 
