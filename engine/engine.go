@@ -364,5 +364,14 @@ func (e *Engine) Close(ctx context.Context) error {
 	return err
 }
 
+// Halt ends the engine as the end of the process would: it completes the disk operations in flight, and starts no flush
+// or checkpoint. Whatever waits gets ErrClosed. It returns when the disks are closed, or ctx ends.
+func (e *Engine) Halt(ctx context.Context) error {
+	e.over.Lock()
+	e.endLocked(nil)
+	e.over.Unlock()
+	return e.awaitShards(ctx)
+}
+
 // Info describes the I/O backend of the first disk.
 func (e *Engine) Info() disk.Info { return e.info }

@@ -114,7 +114,7 @@ func (e *Engine) loop(s *shard) {
 	}
 }
 
-// abort ends the shard because the engine has lost the disk of another one. What is in
+// abort ends the shard after Halt, or because the engine has lost the disk of another one. What is in
 // flight comes back first: its memory is somebody else's after that.
 func (s *shard) abort() {
 	s.awaitInlineAppend()
@@ -125,9 +125,21 @@ func (s *shard) abort() {
 		for _, op := range s.finished {
 			s.complete(op)
 		}
-		if err != nil {
-			break
+		if err != nil { // the disk may still use the memory
+			s.closeDisk()
+			return
 		}
 	}
+	s.stage.file.unmap(s.disk)
 	s.closeDisk()
+	s.releaseWrites()
+}
+
+// releaseWrites frees the memory of the writes that an ended shard has left. REQUIRES: the disk no longer uses it.
+func (s *shard) releaseWrites() {
+	for _, l := range s.logs {
+		for w := l.writes.first; w != nil; w = w.next {
+			s.commit.releaseMemory(w)
+		}
+	}
 }

@@ -31,6 +31,7 @@ const (
 // stageFile is the mapping of shard-N.stage. It is created at the first relaxed append.
 type stageFile struct {
 	memory     []byte
+	mapping    disk.Operation // has the memory until the job that maps it continues
 	inode      uint64
 	ringBytes  int64         // the part of memory that is in use, and prefaulted
 	largeUntil time.Duration // all of it is
@@ -120,15 +121,17 @@ func (f *stageFile) prepare(j *job) error {
 	s := j.shard
 	ring := segment.Ring{Store: s.journal.store, Bytes: scheduler.StageFileBytes(s.journal.size)}
 	if f.memory == nil {
-		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.slot), Length: segment.RingHeadBytes + ring.Bytes}
+		op := &f.mapping
+		*op = disk.Operation{Kind: disk.Map, Path: segment.StageName(s.slot), Length: segment.RingHeadBytes + ring.Bytes}
 		if err := s.space.take(j, op.Length); err != nil {
 			return err
 		}
-		err := j.do(&op)
+		err := j.do(op)
 		if s.space.give(op.Length); err != nil {
 			return err
 		}
 		f.memory, f.inode = op.Buffer, op.Inode
+		op.Buffer = nil
 	}
 	bytes := f.nextRingBytes(s)
 	if err := j.do(&disk.Operation{Kind: disk.Prefault, Buffer: f.memory[:segment.RingHeadBytes+bytes]}); err != nil {
@@ -176,6 +179,21 @@ func (g *stage) close(j *job) error {
 		return err
 	}
 	return nil // the next startup removes the file
+}
+
+// unmap ends the mapping without a job, and keeps the file for recovery. REQUIRES: d has nothing in flight.
+func (f *stageFile) unmap(d disk.Disk) {
+	if f.mapping.Buffer != nil {
+		f.memory = f.mapping.Buffer
+	}
+	if f.memory == nil {
+		return
+	}
+	d.Submit(&disk.Operation{Kind: disk.Unmap, Buffer: f.memory})
+	f.memory = nil
+	for err := error(nil); err == nil && d.InFlight() > 0; {
+		_, err = d.Wait(nil, -1)
+	}
 }
 
 // takeStaged adds the batches in a shard's staging file to the replay. The file is never fsynced, so any frame may be

@@ -141,12 +141,7 @@ func (s *Stepper) Doing(see func(what string)) {
 // with the operations that they have.
 func (s *Stepper) Abandon() {
 	for _, shard := range s.shards {
-		logs := shard.logs
 		s.finish(shard, ErrClosed)
-		for _, l := range logs {
-			for w := l.writes.first; w != nil; w = w.next {
-				shard.commit.releaseMemory(w)
-			}
-		}
+		shard.releaseWrites()
 	}
 }

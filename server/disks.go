@@ -352,7 +352,7 @@ func (set *diskSet) closeDisks() {
 	_, _ = within(time.Second, func() (struct{}, error) { set.keepers.Wait(); return struct{}{}, nil })
 	set.recording.Lock()
 	defer set.recording.Unlock()
-	if set.life.started.Load() {
+	if set.life.started.Load() && !set.life.crashed.Load() {
 		set.labelDisksInUse()
 	}
 	for i := range set.locks {

@@ -7,7 +7,7 @@
 // start.go has the steps of startup as one table, in six phases: inspect, find the cluster, open storage and the quorum,
 // judge the logs, register, and serve. It says what each phase may erase, and where a new check belongs. A step that fails
 // stops what has started, so that a failed Start leaves nothing behind but files. Shutdown, in server.go, stops the parts
-// in roughly the opposite order.
+// in roughly the opposite order. Crash, in crash.go, first cuts the connections and halts the engine.
 //
 // Most of startup exists because a node may come back with less than it had: an unmounted disk, an older copy, or restored
 // metadata. Four owners deal with that, and none of them holds the Server:

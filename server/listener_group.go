@@ -23,6 +23,12 @@ func (g listenerGroup) SetLimits(connectionsMax, perAddressMax int) {
 	}
 }
 
+func (g listenerGroup) Disconnect() {
+	for _, l := range g {
+		l.Disconnect()
+	}
+}
+
 func (g listenerGroup) Shutdown(ctx context.Context) error {
 	errs := make([]error, len(g))
 	var stopping sync.WaitGroup

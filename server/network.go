@@ -14,6 +14,7 @@ type listener interface {
 	Addr() net.Addr
 	Metrics() *stream.Metrics
 	SetLimits(connectionsMax, perAddressMax int)
+	Disconnect()
 	Shutdown(ctx context.Context) error
 }
 

@@ -104,6 +104,7 @@ type Server struct {
 // lifetime is how the parts of a node follow its startup and shutdown, and how they end it.
 type lifetime struct {
 	started    atomic.Bool    // Start has succeeded: every part is there
+	crashed    atomic.Bool    // Crash has been called
 	stopping   chan struct{}  // closed when Shutdown begins
 	failed     chan error     // capacity 1: the first part that ended by itself
 	background sync.WaitGroup // what Shutdown waits for
@@ -304,11 +305,17 @@ func (s *Server) stop(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("server: stopping %s: %w", what, err))
 		}
 	}
+	crashed := s.crashed.Load()
+	if crashed {
+		step("the connections and the storage engine", func() error { return s.halt(ctx) })
+	}
 	if s.mirrors != nil {
 		step("the mirrors", func() error { s.mirrors.Close(); return nil })
 	}
 	if s.cluster != nil {
 		step("the controller endpoint", s.tools.close)
+	}
+	if s.cluster != nil && !crashed {
 		step("the handover of leadership", func() error { s.handOver(ctx); return nil })
 	}
 	if g := s.gateway.Load(); g != nil {

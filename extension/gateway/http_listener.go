@@ -98,6 +98,8 @@ func (l *httpListener) SetLimits(connectionsMax, perAddressMax int) {
 	l.connectionsMax, l.perAddressMax = connectionsMax, perAddressMax
 }
 
+func (l *httpListener) Disconnect() { _ = l.server.Close() } // fails only if the socket is closed already
+
 func (l *httpListener) Shutdown(ctx context.Context) error {
 	err := l.server.Shutdown(ctx)
 	if err != nil {

@@ -22,6 +22,7 @@ type Listener interface {
 	Addr() net.Addr
 	Metrics() *stream.Metrics
 	SetLimits(connectionsMax, perAddressMax int)
+	Disconnect()
 	Shutdown(ctx context.Context) error
 }
 

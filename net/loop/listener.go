@@ -71,6 +71,9 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 	return err
 }
 
+// Disconnect is as in [stream.Listener.Disconnect].
+func (l *Listener) Disconnect() { l.connections.Disconnect() }
+
 // Close ends everything at once and returns when all goroutines have ended.
 func (l *Listener) Close() error {
 	err := l.connections.Close()

@@ -30,5 +30,8 @@ func (*Listener) SetLimits(int, int) {}
 // Shutdown does nothing.
 func (*Listener) Shutdown(context.Context) error { return nil }
 
+// Disconnect does nothing.
+func (*Listener) Disconnect() {}
+
 // Close does nothing.
 func (*Listener) Close() error { return nil }

@@ -144,7 +144,7 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 	select {
 	case <-drained:
 	case <-ctx.Done():
-		l.closeConnections()
+		l.Disconnect()
 		<-drained
 		err = context.Cause(ctx)
 	}
@@ -154,8 +154,7 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 
 // Close ends everything at once and returns when all goroutines have ended.
 func (l *Listener) Close() error {
-	l.stop()
-	l.closeConnections()
+	l.Disconnect()
 	l.serving.Wait()
 	l.stopSweeping()
 	return nil
@@ -179,7 +178,8 @@ func (l *Listener) stop() []*connection {
 	return open
 }
 
-func (l *Listener) closeConnections() {
+// Disconnect stops accepting and closes every connection, without waiting for its requests. Shutdown or Close must follow.
+func (l *Listener) Disconnect() {
 	for _, c := range l.stop() {
 		c.Close(ErrShutdown)
 	}

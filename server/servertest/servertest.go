@@ -12,6 +12,7 @@ package servertest
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -34,6 +35,9 @@ type Options struct {
 	// Settings are broker settings for every node, named as in [server.Config.Set]. "{id}" in a value is the node's
 	// id. Node ids, data directories and the Kafka, native and peer addresses are assigned by Start and cannot be set.
 	Settings map[string]string
+	// TLS makes the Kafka and native ports and the Frontends serve TLS only. Clients use [Cluster.TLSConfig].
+	// The nodes reach each other without TLS.
+	TLS bool
 	// Frontends are added to every node. Give them port 0, and ask [server.Server.FrontendAddr] for the address.
 	Frontends []extension.Frontend
 	// Logger receives the logs of all nodes. By default, warnings and errors go to the test's output.
@@ -41,10 +45,11 @@ type Options struct {
 }
 
 // Cluster is a set of brokers. Its methods end the test on an error, so call them from the goroutine of the test that
-// started it. KafkaAddrs and NativeAddrs may be called from any goroutine.
+// started it. KafkaAddrs, NativeAddrs and TLSConfig may be called from any goroutine.
 type Cluster struct {
 	t     testing.TB
 	nodes []*node
+	tls   *tls.Config // of clients; nil without Options.TLS
 }
 
 // Start returns when all nodes serve clients. They are stopped, and their data is removed, when the test ends.
@@ -55,6 +60,11 @@ func Start(t testing.TB, options Options) *Cluster {
 		options.Logger = testLogger(t)
 	}
 	c := &Cluster{t: t}
+	var err error
+	if options.TLS {
+		options.Settings, c.tls, err = withTLS(t.TempDir(), options.Settings)
+		c.check(err)
+	}
 	configs, err := configure(t, options)
 	c.check(err)
 	for i, config := range configs {
@@ -81,6 +91,11 @@ func (c *Cluster) NativeAddrs() (addresses []string) {
 	return addresses
 }
 
+// TLSConfig returns a new configuration for Kafka and native clients, which trusts this cluster alone. It has a client
+// certificate for the principal User:CN=client, which the nodes ask for if the setting ssl.client.auth says so.
+// It is nil without [Options.TLS].
+func (c *Cluster) TLSConfig() *tls.Config { return c.tls.Clone() }
+
 // Server returns a running node, whose Log reads and writes without a client. Restart replaces it.
 func (c *Cluster) Server(id int) *server.Server {
 	c.t.Helper()
@@ -95,6 +110,13 @@ func (c *Cluster) Server(id int) *server.Server {
 func (c *Cluster) Stop(ids ...int) {
 	c.t.Helper()
 	c.check(concurrently(c.find(ids...), (*node).stop))
+}
+
+// Crash ends the given nodes, or all if none is given, as kill -9 would. Their connections are cut, they hand over no
+// leadership, and they flush nothing. They keep their data and addresses, and Restart recovers them.
+func (c *Cluster) Crash(ids ...int) {
+	c.t.Helper()
+	c.check(concurrently(c.find(ids...), (*node).crash))
 }
 
 // Restart starts the given nodes, or all if none is given, after stopping those of them that run. A node can only
@@ -137,8 +159,11 @@ func (n *node) start(ctx context.Context) (err error) {
 	return err
 }
 
-// stop also reports an error that made the node fail while it ran.
-func (n *node) stop(ctx context.Context) (err error) {
+func (n *node) stop(ctx context.Context) error  { return n.end(ctx, (*server.Server).Shutdown) }
+func (n *node) crash(ctx context.Context) error { return n.end(ctx, (*server.Server).Crash) }
+
+// end also reports an error that made the node fail while it ran.
+func (n *node) end(ctx context.Context, how func(*server.Server, context.Context) error) (err error) {
 	running := n.server
 	if n.server = nil; running == nil {
 		return nil
@@ -149,7 +174,7 @@ func (n *node) stop(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.config.ShutdownTimeout)
 	defer cancel()
-	return errors.Join(err, running.Shutdown(ctx))
+	return errors.Join(err, how(running, ctx))
 }
 
 // concurrently cancels the other nodes' steps when one fails, because they may be waiting for that node.

@@ -35,7 +35,7 @@ func write(t testing.TB, c *servertest.Cluster, id int, value string) {
 // readers connect, join a new group and read count values.
 var readers = map[string]func(ctx context.Context, t testing.TB, c *servertest.Cluster, count int) []string{
 	"franz-go": func(ctx context.Context, t testing.TB, c *servertest.Cluster, count int) (values []string) {
-		consumer, err := kgo.NewClient(kgo.SeedBrokers(c.KafkaAddrs()...), kgo.ConsumerGroup("kafka"), kgo.ConsumeTopics("notes"))
+		consumer, err := kgo.NewClient(kgo.SeedBrokers(c.KafkaAddrs()...), kgo.DialTLSConfig(c.TLSConfig()), kgo.ConsumerGroup("kafka"), kgo.ConsumeTopics("notes"))
 		check(t, err)
 		t.Cleanup(consumer.Close)
 		for len(values) < count {
@@ -46,7 +46,7 @@ var readers = map[string]func(ctx context.Context, t testing.TB, c *servertest.C
 		return values
 	},
 	"native": func(ctx context.Context, t testing.TB, c *servertest.Cluster, count int) (values []string) {
-		native, err := client.Dial(ctx, client.Config{Brokers: c.NativeAddrs()})
+		native, err := client.Dial(ctx, client.Config{Brokers: c.NativeAddrs(), TLS: c.TLSConfig()})
 		check(t, err)
 		t.Cleanup(native.Close)
 		consumer, err := native.NewConsumer(ctx, client.ConsumerConfig{Group: "native", Topics: []string{"notes"}})
@@ -65,7 +65,7 @@ var readers = map[string]func(ctx context.Context, t testing.TB, c *servertest.C
 
 func expectValues(t testing.TB, c *servertest.Cluster, reader string, want ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if got := readers[reader](ctx, t, c, len(want)); !slices.Equal(got, want) {
 		t.Errorf("%s read %q, want %q", reader, got, want)
