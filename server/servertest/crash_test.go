@@ -261,10 +261,12 @@ func TestCrashesUnderLoadLoseNothingAcknowledged(t *testing.T) {
 	}
 }
 
+const noProc = "open files are listed from /proc, so this test runs only on Linux"
+
 // It is not parallel, because it looks at the whole process.
 func TestCrashLeavesNoFileOpen(t *testing.T) {
 	if _, err := os.Stat("/proc/self/maps"); errors.Is(err, os.ErrNotExist) {
-		t.Skip("needs /proc")
+		t.Skip(noProc)
 	}
 	c := servertest.Start(t, servertest.Options{})
 	createNotes(t, c, map[string]string{"flush.messages": "1000000"})
