@@ -12,11 +12,15 @@ import (
 )
 
 // Main parses the flags, connects and calls run.
-func Main(run func(context.Context, *client.Client) error) {
+func Main(run func(context.Context, *client.Client) error) { MainWith(client.Config{}, run) }
+
+// MainWith is Main with further settings.
+func MainWith(config client.Config, run func(context.Context, *client.Client) error) {
 	addresses := flag.String("native-addr", "127.0.0.1:9192", "native addresses of brokers, separated by commas")
 	flag.Parse()
 	ctx := context.Background()
-	c, err := client.Dial(ctx, client.Config{Brokers: strings.Split(*addresses, ",")})
+	config.Brokers = strings.Split(*addresses, ",")
+	c, err := client.Dial(ctx, config)
 	if err == nil {
 		err = run(ctx, c)
 		c.Close()

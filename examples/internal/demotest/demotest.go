@@ -9,9 +9,12 @@ import (
 )
 
 // Start returns a client of a new broker.
-func Start(t *testing.T) *client.Client {
-	broker := servertest.Start(t, servertest.Options{})
-	c, err := client.Dial(t.Context(), client.Config{Brokers: broker.NativeAddrs()})
+func Start(t *testing.T) *client.Client { return StartWith(t, client.Config{}) }
+
+// StartWith is Start with further settings.
+func StartWith(t *testing.T, config client.Config) *client.Client {
+	config.Brokers = servertest.Start(t, servertest.Options{}).NativeAddrs()
+	c, err := client.Dial(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
