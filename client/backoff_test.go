@@ -30,12 +30,12 @@ func TestConnectionAttemptsBackOff(t *testing.T) {
 				test.fault(n).Store(true)
 				n.reset()
 				n.dials.Store(0)
-				time.Sleep(time.Millisecond)
+				<-time.After(time.Millisecond)
 				for _, p := range producers {
 					n.send(p, 1, nil)
 					synctest.Wait()
 				}
-				time.Sleep(10 * time.Second)
+				<-time.After(10 * time.Second)
 				if dials := n.dials.Load(); dials < 8 || dials > 30 {
 					t.Errorf("%d attempts in 10 s", dials)
 				}
@@ -104,7 +104,7 @@ func TestMetadataChangeEndsABackoff(t *testing.T) {
 				return nil
 			})
 		}()
-		time.Sleep(10 * time.Second)
+		<-time.After(10 * time.Second)
 		n.produceCode.Store(0)
 		began := time.Now()
 		for _, fenced := range []bool{true, false} {
@@ -125,9 +125,9 @@ func TestLateRecordGetsItsWholeDeliveryTimeout(t *testing.T) {
 		p := n.producer(n.connect(t, Config{}), ProducerConfig{ManualPartition: true})
 		n.refuses.Store(true)
 		n.send(p, 2, func(Result, error) {})
-		time.Sleep(110 * time.Second)
+		<-time.After(110 * time.Second)
 		n.send(p, 1, nil)
-		time.Sleep(100 * time.Second)
+		<-time.After(100 * time.Second)
 		n.refuses.Store(false)
 		n.check(p.Flush(t.Context()))
 	})

@@ -124,7 +124,7 @@ func closeReadersFirst(n *fakeNetwork, c *Client) {
 	hang := make(chan struct{})
 	defer close(hang)
 	_, err := c.adopt(func(context.Context) error {
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		n.send(p, 1, nil)
 		<-hang
 		return nil
@@ -145,7 +145,7 @@ func hangingCallback(n *fakeNetwork, c *Client) {
 	synctest.Wait()
 	_, err := p.Produce(n.t.Context(), Record{Topic: "t"})
 	n.check(err)
-	time.Sleep(2 * retryWarningAge)
+	<-time.After(2 * retryWarningAge)
 	n.wantLogged("callbacks have not returned")
 	for _, call := range []func(context.Context) error{p.Flush, p.Close} {
 		ctx, cancel := context.WithTimeout(n.t.Context(), time.Second)

@@ -116,7 +116,7 @@ func TestOverloadedLinkStillStoresRecords(t *testing.T) {
 				before = c.Stats().RecordsProduced
 			}
 			n.send(p, 128, nil)
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 		}
 		if produced, capacity := c.Stats().RecordsProduced-before, int64(600*16); produced < capacity*6/10 {
 			t.Errorf("%d records were acknowledged over a link that carries %d", produced, capacity)

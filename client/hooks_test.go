@@ -93,7 +93,7 @@ func TestStatsOfProducers(t *testing.T) {
 		if s := c.Stats(); s.BufferedBytes != 10*(1000+recordOverheadBytes) || s.BufferCapacity != 1<<20 || s.ProduceLatency != (Latency{}) {
 			t.Errorf("while lingering: %+v", s)
 		}
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 		n.check(p.Close(t.Context()))
 		want := Latency{1, time.Second, time.Second, time.Second, time.Second, time.Second}
 		if s := c.Stats(); s.BufferedBytes+s.BufferCapacity != 0 || s.BytesProduced/500 != 20 || s.ProduceLatency != want {
