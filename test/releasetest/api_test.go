@@ -20,6 +20,11 @@ import (
 // apiBaseline has the export data of each package under its import path.
 const apiBaseline = "api.zip"
 
+// announcedChanges are the incompatible changes since the previous release for which the changelog has an upgrade step.
+var announcedChanges = []string{
+	"./client.ProducerConfig: old is comparable, new is not", // Partitioner is a function
+}
+
 // expectCompatibleAPI checks that the module keeps the names that the previous release has promised.
 func expectCompatibleAPI(t *testing.T, module []*types.Package) {
 	current := slices.DeleteFunc(module, func(p *types.Package) bool { return p.Name() == "main" || strings.Contains(p.Path()+"/", "/internal/") })
@@ -29,7 +34,9 @@ func expectCompatibleAPI(t *testing.T, module []*types.Package) {
 	promised := readBaseline(t, baseline(previous, apiNamesBaseline))
 	released := releasedAPI(t, previous, modulePath(current))
 	for _, message := range incompatible(released, current, promised) {
-		t.Errorf("since %s: %s", previous, message)
+		if !slices.Contains(announcedChanges, message) {
+			t.Errorf("since %s: %s", previous, message)
+		}
 	}
 	withoutClient := slices.DeleteFunc(slices.Clone(current), func(p *types.Package) bool { return p.Name() == "client" })
 	if len(incompatible(released, withoutClient, promised)) == 0 {

@@ -7,8 +7,8 @@
 //
 //	go test ./test/releasetest -run 'GoAPI|Names|Opens|Session' -args -record=COMMIT
 //
-// Then delete api.zip and api-names.txt of the release before it, add its feature level to released in meta/feature_test.go,
-// and name its commit in test/charttest/release_test.go and tools/install-chart-tools.sh.
+// Then delete api.zip and api-names.txt of the release before it, and empty announcedChanges. Add the new release's feature
+// level to released in meta/feature_test.go, and name its commit in test/charttest/release_test.go and tools/install-chart-tools.sh.
 // The transcripts of the native protocol are written, not recorded; that command checks them against the release.
 //
 // The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier
