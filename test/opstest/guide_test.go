@@ -114,9 +114,9 @@ func followSteps(t *testing.T, shell *exec.Cmd, steps []guideStep) {
 	must(t, err)
 }
 
-// shownLine matches a line of output as a page shows it. A benchmark may miss its rate, because the machine is busy.
+// shownLine matches a line of output as a page shows it. A benchmark may miss its target, because the machine is busy.
 func shownLine(line string) *regexp.Regexp {
-	wildcards := strings.NewReplacer(" … ", ".*", "… ", ".*", " …", ".*", "…", ".*", " ", " +", "SUSTAINED", "(NOT )?SUSTAINED")
+	wildcards := strings.NewReplacer(" … ", ".*", "… ", ".*", " …", ".*", "…", ".*", " ", " +", "SUSTAINED", "(SUSTAINED|NOT SUSTAINED|OVER THE P99 BOUND)")
 	return regexp.MustCompile(`(?m)^\s*` + wildcards.Replace(regexp.QuoteMeta(strings.TrimSpace(line))) + "$")
 }
 
