@@ -58,12 +58,13 @@ func (g *gate) wait(ctx context.Context) error {
 
 // cluster is one or three brokers. Only the goroutine of the faults starts and stops them.
 type cluster struct {
-	world      *world
-	size       int
-	disks      [nodesMax]*crash.Disk
-	nodes      [nodesMax]atomic.Pointer[node] // nil while down
-	tamperings tamperings
-	requests   gate // holds back the requests of all clients
+	world        *world
+	size         int
+	idExpiration time.Duration // of idle transactional ids
+	disks        [nodesMax]*crash.Disk
+	nodes        [nodesMax]atomic.Pointer[node] // nil while down
+	tamperings   tamperings
+	requests     gate // holds back the requests of all clients
 
 	mu        sync.Mutex
 	image     *meta.Image
@@ -137,7 +138,10 @@ func (c *cluster) start(index int) {
 	c.followers[n] = struct{}{}
 	c.mu.Unlock()
 	w.must(n.Start(n.ctx, image))
-	n.protocol = native.New(native.Options{Broker: n.Broker, Memory: admission.New(16 << 20), FrameBytesMax: frameBytesMax, Logger: logger})
+	n.protocol = native.New(native.Options{
+		Broker: n.Broker, Memory: admission.New(16 << 20), FrameBytesMax: frameBytesMax, Logger: logger,
+		Security: n.securityListener(logger),
+	})
 	n.spawn(n.followMetadata)
 	c.nodes[index].Store(n)
 }
@@ -147,6 +151,7 @@ func (c *cluster) brokerOptions(n *node, id int32, logger *slog.Logger) broker.O
 	defaults, err := meta.NewDefaults(map[string]string{
 		"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": replicas, "min.insync.replicas": inSync,
 		"transaction.state.log.num.partitions": "1", "transaction.state.log.replication.factor": replicas,
+		"transactional.id.expiration.ms": fmt.Sprint(c.idExpiration.Milliseconds()),
 	})
 	c.world.must(err)
 	options := broker.Options{

@@ -269,7 +269,7 @@ func (t trail) check(l *ledger, consumer string, byPattern bool) {
 			continue
 		case step.err != nil:
 			outOfRange = outOfRange || errors.Is(step.err, client.ErrOffsetOutOfRange)
-			deleted = deleted || errors.Is(step.err, client.ErrUnknownTopic)
+			deleted = deleted || isAny(step.err, client.ErrUnknownTopic, client.ErrDenied)
 			continue
 		}
 		at := step.place()

@@ -34,6 +34,7 @@ var (
 	clusterFaults = append([]fault{
 		(*world).crashBrokers, (*world).crashBrokers, (*world).freezeBroker, (*world).delayMetadata,
 		(*world).recreateTopic, (*world).deleteRecords, (*world).deleteGroups, (*world).replaceCluster, (*world).lowerBatchLimit,
+		(*world).denyAccess, (*world).denyAccess,
 	}, routineEvents...)
 )
 
@@ -303,6 +304,7 @@ func (w *world) replaceCluster(r dice) {
 	w.destroy(func() {
 		w.logf("cluster: all brokers lose their disks")
 		w.cluster.stopAll()
+		w.owners.unknown.Store(true)
 	})
 	<-time.After(r.between(0, time.Minute))
 	w.formatCluster(r, r.chance(70))

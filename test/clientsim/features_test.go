@@ -56,6 +56,18 @@ func (a *actor) addPartitioner(config *client.ProducerConfig) {
 // failInCallback is the end of a producer's callback that has a bug.
 func failInCallback() { panic(errPanicked) }
 
+func (o *owners) assign(member string, partitions []client.TopicPartition) {
+	for _, p := range partitions {
+		o.byPartition.Store(p, member)
+	}
+}
+
+func (o *owners) check(m *member, d delivery) {
+	if owner, _ := o.byPartition.Load(d.TopicPartition); owner != m.name && !o.unknown.Load() && !m.closing.Load() {
+		m.world.failf("two owners", "%s got a record of %v, which has since been assigned to %v", m.name, d.TopicPartition, owner)
+	}
+}
+
 // assignments checks that a member gets only records of partitions between their OnAssigned and their OnRevoked.
 type assignments struct {
 	sync.Mutex
@@ -77,6 +89,7 @@ func (m *member) addOnAssigned(config *client.ConsumerConfig) {
 	config.OnAssigned = func(_ context.Context, _ *client.Consumer, partitions []client.TopicPartition) {
 		defer m.enterCallback()()
 		m.world.logf("%s is assigned %v", m.name, partitions)
+		m.world.owners.assign(m.name, partitions)
 		m.misbehave("OnAssigned")
 		mark(partitions, true)
 	}
@@ -88,6 +101,7 @@ func (m *member) addOnAssigned(config *client.ConsumerConfig) {
 		a.Lock()
 		defer a.Unlock()
 		for _, d := range deliveries {
+			m.world.owners.check(m, d)
 			if !a.owned[d.TopicPartition] && !m.closing.Load() {
 				m.world.failf("callback", "%s got a record of %v, for which OnAssigned has not run", m.name, d.TopicPartition)
 			}

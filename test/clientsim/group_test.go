@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/client"
@@ -21,6 +23,12 @@ type member struct {
 	backlog    []delivery
 	finished   map[client.TopicPartition]int64
 	checkOwned func([]delivery) // optional
+}
+
+// owners has the member whose OnAssigned has run last for each partition.
+type owners struct {
+	byPartition sync.Map
+	unknown     atomic.Bool // a cluster was replaced, so two coordinators may have given out a partition
 }
 
 func groupMemberRole(p *process, name string) role {
@@ -50,7 +58,7 @@ func groupMemberRole(p *process, name string) role {
 			if m.defers || a.dice.chance(40) {
 				config.OnRevoked = m.onRevoked
 			}
-			if a.dice.chance(30) {
+			if a.dice.chance(50) {
 				m.addOnAssigned(&config)
 			}
 			if m.receiver = a.newReceiver(config); m.receiver == nil {

@@ -141,6 +141,9 @@ func (p *process) dial(ctx context.Context) (*run, func()) {
 	defer context.AfterFunc(ctx, stop)()
 	config := p.config
 	config.DialContext = m.dial
+	if p.world.security != nil {
+		config.SASL = credentials.AsMechanism()
+	}
 	a := &actor{run: r, name: p.name, dice: p.dice}
 	_ = a.call("Dial", time.Duration(2*len(config.Brokers))*config.BrokerTimeout+config.RetryTimeout, func(ctx context.Context) (err error) {
 		r.client, err = client.Dial(ctx, config)
@@ -303,7 +306,7 @@ func earliest(a, b time.Time) time.Time {
 
 var (
 	// outageErrors must not occur without an outage.
-	outageErrors = []error{client.ErrTimeout, client.ErrUnavailable, client.ErrUnknownTopic}
+	outageErrors = []error{client.ErrTimeout, client.ErrUnavailable, client.ErrUnknownTopic, client.ErrDenied}
 	otherErrors  = []error{
 		context.Canceled, context.DeadlineExceeded, errPanicked, client.ErrClosed, client.ErrBufferFull, client.ErrNotAssigned, client.ErrTooLarge,
 		client.ErrOffsetOutOfRange, client.ErrFenced, client.ErrInstanceInUse, client.ErrInvalidRequest, client.ErrInvalidTopic, client.ErrTopicExists,
@@ -318,6 +321,7 @@ func isAny(err error, targets ...error) bool {
 func (w *world) checkError(who, what string, err error) {
 	switch {
 	case err == nil || isAny(err, otherErrors...) || strings.Contains(err.Error(), errPanicked.Error()):
+	case strings.Contains(err.Error(), "has not returned") && w.closeRanOut.Load(): // a callback hangs
 	case strings.Contains(err.Error(), "AcksNone") && (!w.routine || w.ledger.leadersChanged.Load()): // it has the broker's message
 	case !isAny(err, outageErrors...):
 		w.failf("unlisted error", "%s of %s: %v", what, who, err)

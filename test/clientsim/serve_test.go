@@ -81,7 +81,10 @@ func (n *node) receive(c *served, session frontend.Session) error {
 	}
 	header, _ := wire.ParseHeader(data)
 	c.onRequest(header)
-	if effect, _ := c.tamperings.choose(header, true); effect == rejectRequest {
+	switch effect, _ := c.tamperings.choose(header, true); effect {
+	case damageBatch:
+		data[size-1] ^= 1
+	case rejectRequest:
 		frame.Release()
 		c.Push(frontend.Reply{Parts: [][]byte{failureFrame(header, wire.CodeUnavailable)}})
 		return nil

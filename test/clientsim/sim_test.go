@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ringlog/buffer"
+	"ringlog/frontend/security"
 	"ringlog/test/kit/testenv"
 )
 
@@ -98,6 +99,8 @@ type world struct {
 	routine bool
 	// calm is set when the faults and the mistakes have ended.
 	calm      atomic.Bool
+	security  security.Settings
+	owners    owners
 	calmed    chan struct{}
 	cluster   cluster
 	ledger    ledger
@@ -120,7 +123,11 @@ func (w *world) run() {
 	r := w.dice("world")
 	w.routine = r.chance(30)
 	w.cluster.world, w.cluster.size, w.ledger.world = w, pick(r, 1, 1, 3), w
-	w.logf("%d brokers, routine: %v", w.cluster.size, w.routine)
+	w.security, w.cluster.idExpiration = chooseSecurity(r), never
+	if !w.routine && r.chance(20) {
+		w.cluster.idExpiration = 10 * time.Second
+	}
+	w.logf("%d brokers, routine: %v, security: %v, ids expire after %v", w.cluster.size, w.routine, w.security, w.cluster.idExpiration)
 	w.formatCluster(r, true)
 
 	ctx, stop := context.WithCancel(context.Background())

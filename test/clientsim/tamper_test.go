@@ -16,6 +16,7 @@ type effect string
 const (
 	noEffect      effect = ""
 	rejectRequest effect = "rejects"      // with an error that can be retried
+	damageBatch   effect = "damages"      // on the way, so that its checksum fails
 	loseResponse  effect = "cuts after"   // the broker has acted
 	timeOut       effect = "times out"    // after the broker has acted
 	delayResponse effect = "is slow with" // while other responses pass
@@ -46,7 +47,7 @@ func (t *tamperings) choose(h wire.Header, isRequest bool) (effect, time.Duratio
 	t.Lock()
 	defer t.Unlock()
 	for _, one := range t.active {
-		if slices.Contains(one.kinds, h.Kind) && isRequest == (one.effect == rejectRequest) && one.dice.chance(one.percent) {
+		if slices.Contains(one.kinds, h.Kind) && isRequest == (one.effect == rejectRequest || one.effect == damageBatch) && one.dice.chance(one.percent) {
 			return one.effect, one.delay
 		}
 	}
@@ -61,7 +62,7 @@ func (w *world) tamper(r dice, within time.Duration) {
 		percent: pick(r, 30, 100), delay: r.between(100*time.Millisecond, 20*time.Second), dice: r,
 	}
 	if one.effect == delayResponse && one.kinds[0] == wire.KindProduce { // those of a partition keep their order
-		one.effect = loseResponse
+		one.effect = damageBatch
 	}
 	w.logf("cluster: for %v it %s %d%% of %v (delay %v)", length, one.effect, one.percent, one.kinds, one.delay)
 	t := &w.cluster.tamperings
