@@ -115,6 +115,9 @@ func (l *ledger) begin(s *send) {
 		s.id = len(l.sends)
 		binary.BigEndian.PutUint32(s.record.Value, uint32(s.id))
 		l.sends, l.events = append(l.sends, s), append(l.events, event{send: s})
+		if s.txn != nil && s.txn.outcome == history.Unknown { // a commit has begun, so the producer must reject it
+			s.txn = &transaction{outcome: history.Aborted}
+		}
 		if s.txn != nil {
 			s.txn.sends = append(s.txn.sends, s)
 		}
