@@ -83,6 +83,9 @@ func (c *conn) enqueue(kind wire.Kind, request wire.Message, respond responder) 
 	}
 	c.lastID++
 	out := c.codec.AppendFrame(c.out, wire.Header{Kind: kind, ID: c.lastID}, request)
+	if err := c.codec.Err(); err != nil {
+		return 0, err
+	}
 	bytes := len(out) - len(c.out)
 	if kind != wire.KindProduce && bytes > wire.ControlBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, bytes, wire.ControlBytesMax)

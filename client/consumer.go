@@ -82,7 +82,7 @@ type Consumer struct {
 	polling        waitLock // held by Poll, and for good by Close
 	committing     waitLock // held by a commit for all its attempts
 	commitInFlight waitLock // held until a commit's response arrives
-	state          waitLock // guards the fields below; only Poll holds it during a request
+	state          waitLock // guards the fields below; nobody holds it during a request
 
 	view            *snapshot                // that the last reconcile saw
 	topics          []string                 // that a consumer without a group reads in full, sorted
@@ -97,14 +97,15 @@ type Consumer struct {
 	errs            []error // for Poll to report
 	lastPoll        time.Time
 	lastCommit      time.Time
-	commitStall     stallTimer // of automatic commits
-	retries         backoff    // of reconcile
-	retryAt         time.Time  // when the next retry of reconcile is due
+	autoCommit      *autoCommit // whose result Poll has not taken yet
+	commitStall     stallTimer  // of automatic commits
+	retries         backoff     // of reconcile
+	retryAt         time.Time   // when the next retry of reconcile is due
+	sharedRetryAt   time.Time   // that was last given to a cursor
 	callback        *runningCallback
 	announceAt      time.Time // when OnAssigned may be called again after a panic
 	ending          participation
 	input           pendingInput
-	interrupted     bool // the last reconcile ran into the deadline of Poll
 	lostPolled      bool // a partition was revoked whose cursor was polled
 	hasSkipped      bool // a cursor has skipped set
 	patternIsNew    bool // the group had no offsets in the topics of TopicPattern
@@ -112,10 +113,15 @@ type Consumer struct {
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. The start positions are resolved
-// before it returns, unless the group already has members. A group's partitions are assigned during Poll.
+// before it returns, and a group without members has stored them. A group's partitions are assigned during Poll.
 func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consumer, error) {
 	if err := config.normalize(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
+	}
+	for _, start := range append(slices.Collect(maps.Values(config.Partitions)), config.Start) {
+		if err := start.check(); err != nil {
+			return nil, err
+		}
 	}
 	s := &Consumer{client: c, config: config, topics: config.Topics, feeds: map[string]*feed{}, lastCommit: time.Now()}
 	s.polling, s.committing, s.commitInFlight, s.state = newWaitLock(), newWaitLock(), newWaitLock(), newWaitLock()
@@ -124,12 +130,12 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	if err == nil {
 		err = s.initCursors(ctx)
 	}
+	if err == nil && config.Group != "" && config.commitsStart() {
+		err = s.commitStartBeforeJoining(ctx)
+	}
 	if err != nil {
 		c.metadata.removePattern(s.pattern)
 		return nil, err
-	}
-	if config.Group != "" && config.commitsStart() {
-		s.commitStartBeforeJoining(ctx)
 	}
 	s.publishPositions()
 	s.decoder.memory.reuse = config.ReuseRecords
@@ -197,9 +203,6 @@ func (s *Consumer) readsDirectly(p TopicPartition) bool {
 // and Start is Latest(). After ErrDiverged it continues at the first record that differs.
 //
 // Poll keeps waiting through an outage, which goes to Config.Logger.
-//
-// If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
-// to finish it.
 func (s *Consumer) Poll(ctx context.Context) (records []Record, err error) {
 	switch {
 	case s.calledByCallback():
@@ -303,6 +306,9 @@ func (s *Consumer) Offsets() map[TopicPartition]int64 {
 
 // Seek makes the next Poll continue an assigned partition at a position. It also sets what Commit commits.
 func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Position) error {
+	if err := to.check(); err != nil {
+		return &PartitionError{partition, err}
+	}
 	if err := s.state.acquire(ctx); err != nil {
 		return err
 	}
@@ -314,7 +320,7 @@ func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Positi
 	c := s.cursors[i]
 	s.state.release()
 	found := &cursor{TopicPartition: partition, id: c.id, next: to}
-	if err := s.client.retry(ctx, func(ctx context.Context) error { return s.client.resolve(ctx, []*cursor{found}) }); err != nil {
+	if err := s.client.retryWhileTopicsExist(ctx, []*cursor{found}, s.client.resolve); err != nil {
 		return err
 	}
 	if err := s.state.acquire(ctx); err != nil {
@@ -325,7 +331,8 @@ func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Positi
 		return &PartitionError{partition, ErrNotAssigned}
 	}
 	c.moveTo(found.next.value)
-	c.feed, c.retryAt, c.skipped, c.inDoubt, c.rewoundFrom = nil, time.Time{}, false, false, 0
+	c.feed, c.retryAt, c.rewoundFrom = nil, time.Time{}, 0
+	c.skipped, c.inDoubt, c.unstored = false, false, false
 	c.publish()
 	s.inbox.invalidate()
 	return nil

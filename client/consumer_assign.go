@@ -12,10 +12,7 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-const (
-	autoCommitInterval = 5 * time.Second
-	reconcileInterval  = time.Second
-)
+const reconcileInterval = time.Second
 
 // initCursors checks that the named topics exist and resolves the start positions of a direct consumer.
 func (s *Consumer) initCursors(ctx context.Context) error {
@@ -50,18 +47,9 @@ func (s *Consumer) initCursors(ctx context.Context) error {
 	})
 }
 
-// reconcile brings the assignment, positions and subscriptions up to date. It tries each step once and
-// schedules another run if one fails, so that an unavailable partition does not hold up the others.
+// reconcile brings the assignment, positions and subscriptions up to date. It waits only for callbacks and for the commit
+// before a revocation. The other requests run in the background, and cause another reconcile when they end.
 func (s *Consumer) reconcile(polling context.Context) error {
-	ctx := polling
-	if s.interrupted { // or an application that polls with short deadlines would never make progress
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(context.WithoutCancel(ctx), time.Second, ErrTimeout)
-		defer cancel()
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(s.open, func() { cancel(ErrClosed) })()
 	view := s.client.metadata.current.Load()
 	if view != s.view {
 		s.client.warnOfMissingTopics(view, s.config.Group, s.config.Topics)
@@ -69,34 +57,39 @@ func (s *Consumer) reconcile(polling context.Context) error {
 	s.setView(view)
 	var assignErr error
 	if s.member != nil {
-		if assignErr = s.followGroup(ctx, polling); s.callback != nil {
+		if assignErr = s.followGroup(polling); s.callback != nil {
 			return assignErr
 		}
-		assignErr = cmp.Or(assignErr, s.loadCommitted(ctx))
+		if assignErr != nil && polling.Err() != nil {
+			s.inbox.invalidate() // the next Poll goes on with the revocation before it returns records
+			return assignErr
+		}
 	} else {
 		s.followTopics()
 	}
-	err := cmp.Or(assignErr, s.client.resolve(ctx, s.cursors), s.subscribe())
+	now := time.Now()
+	s.lookUpPositions(now)
+	s.commitIfDue(now)
+	err := cmp.Or(assignErr, s.subscribe(now))
 	s.publishPositions()
 	s.warnOfStalledPartitions(err)
-	s.interrupted = errors.Is(err, context.DeadlineExceeded)
+	next := reconcileInterval
 	switch {
 	case err == nil:
 		s.retries, s.retryAt = backoff{}, time.Time{}
-		s.timer.Reset(reconcileInterval)
 	case retriable(err) || errors.Is(err, ErrFenced):
-		now := time.Now()
 		if !now.Before(s.retryAt) || s.retries.outdated(view) { // and not each time, as a refresh causes a reconcile
 			s.retryAt = now.Add(s.retries.next(view, now, err))
 			s.client.metadata.invalidate()
 		}
-		s.timer.Reset(s.retryAt.Sub(now))
-		return nil
-	case ctx.Err() != nil:
-		s.timer.Reset(retryBackoff)
-	default:
-		s.timer.Reset(reconcileInterval)
+		next, err = s.retryAt.Sub(now), nil
 	}
+	for _, c := range s.cursors {
+		if s.backsOff(c, now) {
+			next = min(next, c.retryAt.Sub(now))
+		}
+	}
+	s.timer.Reset(next)
 	return err
 }
 
@@ -182,31 +175,24 @@ func (s *Consumer) newAssigned(t *wire.Topic, partition int32, start Position) *
 
 // followGroup applies the coordinator's assignment. It runs inside Poll, which has confirmed
 // all earlier records, so a revoked partition can be committed and handed over without duplicates.
-// ctx bounds the requests, and polling is the context of Poll.
-func (s *Consumer) followGroup(ctx, polling context.Context) error {
+func (s *Consumer) followGroup(polling context.Context) error {
 	update := s.member.claim()
 	if update.err != nil {
 		s.errs = append(s.errs, update.err)
 	}
-	var commitErr error
-	if !s.config.ManualCommit && !update.lost && (update.revokes || time.Since(s.lastCommit) >= autoCommitInterval) {
-		err := s.commitInPoll(ctx, update.revokes)
-		switch {
-		case err == nil:
-		case update.revokes && (retriable(err) || errors.Is(err, ErrFenced) || ctx.Err() != nil):
+	if !s.config.ManualCommit && !update.lost && update.revokes {
+		if err := s.commitBeforeRevoking(polling); err != nil {
 			return err
-		case retriable(err) || errors.Is(err, ErrFenced) || ctx.Err() != nil: // new partitions need not wait for it
-			commitErr = err
-		default: // repeating it would only hold up the group
-			s.errs = append(s.errs, fmt.Errorf("cannot commit offsets of group %q: %w", s.config.Group, err))
 		}
+	} else if s.autoCommit != nil && s.autoCommit.ended() {
+		_ = s.finishAutoCommit() // the next one is the retry
 	}
 	if !update.revokes {
 		s.applyUpdate(update)
 	} else if err := s.revokeInPoll(polling, update); err != nil {
 		return err
 	}
-	return cmp.Or(s.announceAssigned(polling), commitErr)
+	return s.announceAssigned(polling)
 }
 
 func (s *Consumer) applyUpdate(update assignmentUpdate) {

@@ -1,8 +1,8 @@
 package client
 
 // A record that Poll has returned is unconfirmed until the application calls Poll again or commits it. Automatic
-// commits happen inside Poll, where everything is confirmed, and in Close, which stops before the first unconfirmed
-// record of each partition. A deferred Close after an error or a panic therefore skips nothing.
+// commits and Close stop before the first unconfirmed record of each partition. A deferred Close after an error or a
+// panic therefore skips nothing.
 //
 // Commits take turns, and each keeps its turn while it retries. A broker serves the requests of a connection
 // concurrently, so a commit also waits for the response to one whose caller has given up.
@@ -43,6 +43,9 @@ func (s *Consumer) CommitOffsets(ctx context.Context, offsets map[TopicPartition
 		targets := make(commitTargets, len(offsets))
 		for _, c := range s.cursors {
 			offset, ok := offsets[c.TopicPartition]
+			if offset < 0 {
+				return nil, &PartitionError{c.TopicPartition, fmt.Errorf("%w: cannot commit the negative offset %d", ErrInvalidRequest, offset)}
+			}
 			if ok && c.recreated && (!c.resolved() || offset > c.next.value) {
 				return nil, &PartitionError{c.TopicPartition, fmt.Errorf("%w: offset %d belongs to a deleted topic of that name", ErrNotAssigned, offset)}
 			}
@@ -83,17 +86,28 @@ func (s *Consumer) commit(ctx context.Context, targets commitTargets) error {
 		return err
 	}
 	defer s.committing.release()
-	return s.client.retry(ctx, func(ctx context.Context) error { return s.commitOnce(ctx, targets) })
+	return s.client.retry(ctx, func(ctx context.Context) error {
+		return s.commitOnce(ctx, func() commitTargets { return targets }, s.noteRequestedCommit)
+	})
 }
 
-// commitOnce makes one attempt. REQUIRES: s.committing is held, and s.state is not.
-func (s *Consumer) commitOnce(ctx context.Context, targets commitTargets) error {
+// commitOnce makes one attempt. It calls choose before it, and note after a success, both with s.state.
+// REQUIRES: s.committing is held, and s.state is not.
+func (s *Consumer) commitOnce(ctx context.Context, choose func() commitTargets, note func(commitTargets)) error {
 	if err := s.commitInFlight.acquire(ctx); err != nil {
 		return err
 	}
+	if err := s.state.acquire(ctx); err != nil {
+		s.commitInFlight.release()
+		return err
+	}
+	targets := choose()
 	identity, changed, err := s.prepareCommit(ctx, targets)
-	if err == nil && len(changed) > 0 {
-		err = s.sendCommit(ctx, identity, changed)
+	s.state.release()
+	if to := s.member.coordinator; err == nil && len(changed) > 0 {
+		err = to.callAndRelease(ctx, s.commitInFlight, func(ctx context.Context) error {
+			return to.exchangeOffsets(ctx, wire.KindCommit, identity, changed, func(*cursor, int64) {})
+		})
 	} else {
 		s.commitInFlight.release()
 	}
@@ -103,17 +117,13 @@ func (s *Consumer) commitOnce(ctx context.Context, targets commitTargets) error 
 	}
 	if s.state.acquire(ctx) == nil { // otherwise the next commit repeats these offsets
 		defer s.state.release()
-		s.noteCommitted(targets)
+		note(targets)
 	}
 	return nil
 }
 
 // prepareCommit returns copies of the cursors that have to be sent.
 func (s *Consumer) prepareCommit(ctx context.Context, targets commitTargets) (identity wire.Member, changed []*cursor, err error) {
-	if err := s.state.acquire(ctx); err != nil {
-		return identity, nil, err
-	}
-	defer s.state.release()
 	view, passesInput := s.client.metadata.current.Load(), false
 	if s.ending.outcome != nil && s.ending.outcome.state() == outcomeCommitted {
 		s.endTransaction(outcomeCommitted)
@@ -147,31 +157,21 @@ func (s *Consumer) prepareCommit(ctx context.Context, targets commitTargets) (id
 	return identity, changed, err
 }
 
-// sendCommit releases s.commitInFlight when the response arrives, which may be after it has returned.
-func (s *Consumer) sendCommit(ctx context.Context, identity wire.Member, cursors []*cursor) error {
-	done := make(chan error, 1)
-	go func() {
-		defer s.commitInFlight.release()
-		ctx, cancel := context.WithTimeoutCause(s.ctx, s.client.config.RetryTimeout, ErrTimeout)
-		defer cancel()
-		done <- s.member.coordinator.exchangeOffsets(ctx, wire.KindCommit, identity, cursors, func(*cursor, int64) {})
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
+// noteRequestedCommit also confirms the records before the offsets, and no others.
+func (s *Consumer) noteRequestedCommit(targets commitTargets) {
+	for c, offset := range targets {
+		if c.unconfirmed {
+			c.firstUnconfirmed = offset
+		}
 	}
+	s.noteCommitted(targets)
 }
 
 func (s *Consumer) noteCommitted(targets commitTargets) {
 	transactional := len(s.input.links) > 0 && s.ending.outcome == nil
 	for c, offset := range targets {
-		c.committed = offset
+		c.committed, c.unstored = offset, false
 		s.noteGroupOffset(c, offset)
-		if c.unconfirmed {
-			c.firstUnconfirmed = offset
-		}
 		if transactional && c.polled && offset > c.firstPolled { // the ledgers have allowed it, so it is no longer pending
 			c.polled, c.firstPolled = offset < c.next.value, offset
 		}
@@ -181,46 +181,28 @@ func (s *Consumer) noteCommitted(targets commitTargets) {
 	}
 }
 
-// commitInPoll makes one attempt at an automatic commit. Unless it is needed, it does not wait for another commit.
-func (s *Consumer) commitInPoll(ctx context.Context, needed bool) (err error) {
-	targets := s.positionsToCommit(false)
-	s.unlocked(func() {
-		if needed {
-			err = s.committing.acquire(ctx)
-		} else if !s.committing.tryAcquire() {
-			return
-		}
-		if err == nil {
-			defer s.committing.release()
-			err = s.commitOnce(ctx, targets)
-		}
-	})
-	switch {
-	case err == nil:
-		s.commitStall = stallTimer{}
-	case s.commitStall.failed(time.Now(), s.client.config.BrokerTimeout):
-		s.client.log.warn("cannot commit offsets; still trying", "group", s.config.Group, "error", err)
-	}
-	return err
-}
-
-// commitInClose leaves out the unconfirmed records. A Seek can move the offsets back, but not past them. It also logs
-// a failure, because Close is usually deferred.
+// commitInClose logs a failure, because Close is usually deferred.
 func (s *Consumer) commitInClose(ctx context.Context) (err error) {
 	if s.config.ManualCommit {
 		return nil
 	}
+	targets := s.confirmedPositions()
+	s.unlocked(func() { err = s.commit(ctx, targets) })
+	if err != nil {
+		s.client.log.warn("cannot commit offsets on close; the group will repeat records", "group", s.config.Group, "error", err)
+	}
+	return err
+}
+
+// confirmedPositions leaves out the unconfirmed records. A Seek can move the offsets back, but not past them.
+func (s *Consumer) confirmedPositions() commitTargets {
 	targets := s.positionsToCommit(false)
 	for _, c := range s.unconfirmed {
 		if next, ok := targets[c]; ok {
 			targets[c] = min(next, c.firstUnconfirmed)
 		}
 	}
-	s.unlocked(func() { err = s.commit(ctx, targets) })
-	if err != nil {
-		s.client.log.warn("cannot commit offsets on close; the group will repeat records", "group", s.config.Group, "error", err)
-	}
-	return err
+	return targets
 }
 
 // positionsToCommit returns the known positions. withSkipped includes those that ErrOffsetOutOfRange has moved since

@@ -17,6 +17,7 @@ import (
 // faultyBroker has two partitions of three records each. It answers with the configured codes.
 type faultyBroker struct {
 	partitionCode atomic.Int32 // for offset 1 of partition 0
+	sessionMillis int64
 	heartbeatCode atomic.Int32
 	committedCode atomic.Int32
 	leaderEpoch   atomic.Int32 // also of the records from offset 1 on
@@ -64,6 +65,8 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		}
 		header.Code = wire.Code(b.heartbeatCode.Load())
 		response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000, Partitions: []wire.Partition{{}}}
+	case wire.KindGroupSession:
+		response = &wire.GroupSession{TimeoutMillis: b.sessionMillis}
 	case wire.KindCommittedV2:
 		header.Code = wire.Code(b.committedCode.Load())
 		response = &wire.PositionsV2{Offsets: wire.Positions{Positions: []wire.Position{{}}}, Epochs: []int32{-1}}
@@ -86,7 +89,7 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		response = &wire.Failure{Message: "injected"}
 	}
 	if b.groupGone.Load() && (request.Kind == wire.KindHeartbeat || request.Kind == wire.KindCommitV2) {
-		header.Code, response = wire.CodeInvalidRequest, &wire.Failure{Message: "group: there is no group of that id"}
+		header.Code, response = wire.CodeMemberFenced, &wire.Failure{Message: "injected"}
 	}
 	out <- codec.AppendFrame(nil, header, response)
 }

@@ -65,8 +65,8 @@ func (b *inbox) take() *frame {
 }
 
 // subscribe replaces each subscription whose partitions have changed. Frames of the old one are discarded.
-func (s *Consumer) subscribe() (err error) {
-	now, wanted := time.Now(), map[string][]*cursor{}
+func (s *Consumer) subscribe(now time.Time) (err error) {
+	wanted := map[string][]*cursor{}
 	for address, f := range s.feeds {
 		if !f.conn.failed() {
 			wanted[address] = nil
@@ -75,8 +75,7 @@ func (s *Consumer) subscribe() (err error) {
 		delete(s.feeds, address)
 		for _, c := range f.cursors {
 			if c.feed == f {
-				c.lastErr = context.Cause(f.conn.ctx)
-				c.retryLater(now)
+				s.retryLater(c, now, context.Cause(f.conn.ctx))
 			}
 		}
 	}
@@ -86,9 +85,7 @@ func (s *Consumer) subscribe() (err error) {
 			continue
 		}
 		switch address := s.updateRoute(c, now); {
-		case now.Before(c.retryAt):
-			err = ErrUnavailable
-		case !c.resolved() || c.route.state == routeChecking:
+		case s.backsOff(c, now) || !c.resolved() || c.unstored || c.route.state == routeChecking:
 		case c.route.state == routeUnchecked:
 			unchecked[address] = append(unchecked[address], c)
 		default:
@@ -148,22 +145,19 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 // suspend stops reading a partition after an error; reconcile subscribes it again later.
 func (s *Consumer) suspend(c *cursor, err error) {
 	fromFollower := c.route.state == routeFollower // only the leader's errors are final
-	c.lastErr = err
-	c.retryLater(time.Now())
+	s.retryLater(c, time.Now(), err)
 	s.inbox.invalidate()
-	if fromFollower || retriable(err) && !errors.Is(err, ErrStorage) {
+	if fromFollower || !isReported(err) {
 		return
 	}
 	s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)})
-	if errors.Is(err, ErrOffsetOutOfRange) {
-		c.skipped, s.hasSkipped = true, true
+	if !errors.Is(err, ErrOffsetOutOfRange) {
+		return
 	}
-	switch {
-	case !errors.Is(err, ErrOffsetOutOfRange):
-		c.retryAt = c.retryAt.Add(time.Second)
-	case s.config.Start == Latest():
+	c.skipped, s.hasSkipped = true, true
+	if s.config.Start == Latest() {
 		c.next = Position{atNearestEnd, c.next.value}
-	default:
+	} else {
 		c.next = Earliest()
 	}
 }

@@ -6,6 +6,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	wire "ringlog/internal/nativewire"
@@ -41,7 +42,7 @@ func (s *Consumer) publishPositions() {
 
 // Lag returns, for each assigned partition whose position is known, how many offsets lie between the last record that
 // Poll has returned and Latest(). Any goroutine may call it, also during Poll. It asks the leaders, and if some fail,
-// it returns the other partitions together with the error.
+// it returns the other partitions together with the error. It leaves out deleted topics.
 func (s *Consumer) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
 	if s.ctx.Err() != nil {
 		return nil, ErrClosed
@@ -51,7 +52,10 @@ func (s *Consumer) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
 	for i, p := range positions {
 		ends[i] = &cursor{TopicPartition: p.TopicPartition, id: p.id, next: Latest()}
 	}
-	err := s.client.retry(ctx, func(ctx context.Context) error { return s.client.resolve(ctx, ends) })
+	err := s.client.retry(ctx, func(ctx context.Context) error {
+		view := s.client.metadata.current.Load()
+		return s.client.resolve(ctx, slices.DeleteFunc(slices.Clone(ends), func(c *cursor) bool { return view.topicByID(c.id.Topic) == nil }))
+	})
 	lag := make(map[TopicPartition]int64, len(positions))
 	for i, p := range positions {
 		if ends[i].resolved() {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -80,7 +81,7 @@ func (s *Consumer) updateRoute(c *cursor, now time.Time) string {
 	case r.state == routeChecking && r.check.done.Load():
 		s.finishCheck(c)
 	case r.state == routeFollower && s.view.brokers[r.follower] == "":
-		c.retryLater(now)
+		s.retryLater(c, now, errNoAddress)
 	}
 	var noRedirect uint8
 	if now.Before(c.leaderUntil) {
@@ -140,10 +141,26 @@ func (s *Consumer) redirect(c *cursor, follower int32) {
 	s.inbox.invalidate()
 }
 
-// retryLater takes a cursor off its broker after a failure.
-func (c *cursor) retryLater(now time.Time) {
+// retryLater takes a cursor off its broker after a failure. An error that Poll reports adds a second to the delay.
+func (s *Consumer) retryLater(c *cursor, now time.Time, err error) {
+	delay := c.retries.next(s.view, now, err)
 	if c.route.state == routeFollower {
 		c.leaderUntil = now.Add(followerBackoff)
+	} else if isReported(err) && !errors.Is(err, ErrOffsetOutOfRange) {
+		delay += time.Second
 	}
-	c.route, c.feed, c.retryAt = route{}, nil, now.Add(retryBackoff)
+	// Partitions that fail together retry together, because each retry replaces the subscription on their broker.
+	if shared := s.sharedRetryAt.Sub(now); shared < delay/2 || shared > delay*3/2 {
+		s.sharedRetryAt = now.Add(delay)
+	}
+	c.route, c.feed, c.retryAt, c.lastErr = route{}, nil, s.sharedRetryAt, err
+	s.client.metadata.invalidate()
+}
+
+// isReported tells the errors of a partition that Poll returns from those that it only retries.
+func isReported(err error) bool { return !retriable(err) || errors.Is(err, ErrStorage) }
+
+// backsOff reports whether a cursor waits for a retry. A change of the metadata ends the wait.
+func (s *Consumer) backsOff(c *cursor, now time.Time) bool {
+	return now.Before(c.retryAt) && (isReported(c.lastErr) || !c.retries.outdated(s.view))
 }

@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	wire "ringlog/internal/nativewire"
@@ -22,107 +23,92 @@ const startPartitionsMax = 5000
 // commitsStart reports whether a member may begin anywhere but at the earliest record.
 func (c *ConsumerConfig) commitsStart() bool { return c.Start != Earliest() || len(c.Partitions) > 0 }
 
-// loadCommitted gives newly assigned partitions their positions.
-func (s *Consumer) loadCommitted(ctx context.Context) error {
-	missing, err := s.fetchCommitted(ctx)
-	if err != nil || missing == 0 {
-		return err
-	}
-	identity, lost := s.member.identity()
-	if lost {
-		return ErrFenced
-	}
-	waiting := map[wire.Partition]bool{}
-	for _, c := range s.cursors {
-		waiting[c.id] = c.next.kind == atCommitted
-	}
-	commitErr := s.commitStart(ctx, s.member.coordinator, identity, func(c *cursor) bool { return waiting[c.id] })
-	missing, err = s.fetchCommitted(ctx)
-	if err != nil || missing == 0 {
-		return err
-	}
-	return cmp.Or(commitErr, ErrUnavailable) // the metadata may not have the partition yet
-}
+// lacksOffset reports whether fetchOffsets has found that the group has no offset for the cursor's partition.
+func (c *cursor) lacksOffset() bool { return c.resolved() && c.next.value < 0 }
 
-// fetchCommitted returns how many cursors still wait for their start to be committed.
-func (s *Consumer) fetchCommitted(ctx context.Context) (missing int, err error) {
-	fresh := s.cursorsWhere(func(c *cursor) bool { return c.next.kind == atCommitted })
-	err = s.member.exchangeOffsets(ctx, wire.KindCommitted, fresh, func(c *cursor, offset int64) {
-		inDoubt := c.inDoubt
-		c.inDoubt = false
-		switch {
-		case inDoubt && offset != c.sentOffset: // the transaction was aborted
-			c.next = AtOffset(c.firstPolled)
-		case offset >= 0:
-			c.next, c.committed = AtOffset(offset), offset
-			s.noteGroupOffset(c, offset)
-		case s.config.commitsStart():
-			missing++
-		default:
-			c.next = Earliest()
-		}
-	})
-	return missing, err
-}
-
-// commitStartBeforeJoining fixes the start of a group without members at the time of NewConsumer. If that fails,
-// Poll tries again as a member and reports the error.
-func (s *Consumer) commitStartBeforeJoining(ctx context.Context) {
+// commitStartBeforeJoining fixes the start at the time of NewConsumer. A group that has members rejects the commit, and
+// this member then commits the same offsets for the partitions that it is assigned.
+func (s *Consumer) commitStartBeforeJoining(ctx context.Context) error {
 	s.firstTopics, s.groupOffsets = map[[16]byte]int{}, map[wire.Partition]int64{}
 	for _, t := range s.subscribedTopics() {
 		s.firstTopics[t.ID] = len(t.Leaders)
 	}
 	to := &coordinator{client: s.client, conns: s.client.conns, group: s.config.Group}
-	_ = s.client.retry(ctx, func(ctx context.Context) error {
-		return s.commitStart(ctx, to, wire.Member{Group: s.config.Group, Epoch: -1}, func(*cursor) bool { return true })
-	})
+	err := s.client.retry(ctx, func(ctx context.Context) error { return s.commitStart(ctx, to) })
+	if p, ok := errors.AsType[*PartitionError](err); ok && p.Err == ErrDenied && !s.named(&cursor{TopicPartition: p.TopicPartition}) {
+		return nil // one match of the pattern must not keep the consumer from the others; Poll reports it
+	}
+	if err == nil || errors.Is(err, ErrFenced) {
+		return nil
+	}
+	return fmt.Errorf("cannot store the start of group %q: %w", s.config.Group, err)
 }
 
-// commitStart makes one attempt to commit a start for each selected partition that has no offset.
-func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wire.Member, selected func(*cursor) bool) error {
-	var all, unstarted []*cursor
-	for _, t := range s.subscribedTopics() {
-		for i := range int32(len(t.Leaders)) {
-			all = append(all, newCursor(t, i, Earliest()))
-		}
+// commitStart makes one attempt to commit a start for each partition that has no offset.
+func (s *Consumer) commitStart(ctx context.Context, to *coordinator) error {
+	all, err := s.fetchSubscribed(ctx, to)
+	if err != nil {
+		return err
 	}
-	patternStarted := false // the group has read by the pattern before, so a match without offsets is a later topic
-	for cursors := range slices.Chunk(all, startPartitionsMax) {
-		err := to.exchangeOffsets(ctx, wire.KindCommitted, identity, cursors, func(c *cursor, offset int64) {
-			if offset >= 0 {
-				patternStarted = patternStarted || !s.named(c)
-				s.noteGroupOffset(c, offset)
-			} else if selected(c) {
-				unstarted = append(unstarted, c)
-			}
-		})
-		// An offset is unavailable while a transaction is about to change it. That partition needs no start now.
-		if p, ok := errors.AsType[*PartitionError](err); err != nil && (!ok || p.Err != ErrUnavailable) {
-			return err
-		}
-	}
-	if !patternStarted {
-		s.patternIsNew = true // also after this consumer has committed some of the starts
-	}
+	s.noteSubscribed(all)
+	unstarted := slices.DeleteFunc(all, func(c *cursor) bool { return !c.lacksOffset() })
 	for _, c := range unstarted {
-		createdLater := int(c.Partition) >= s.firstTopics[c.id.Topic] || !s.patternIsNew && !s.named(c)
-		if offset, seen := s.groupOffsets[c.id]; seen {
-			c.next = AtOffset(offset)
-		} else if !createdLater {
-			c.next = s.config.startOf(c.TopicPartition)
-		}
+		c.next = s.chooseStart(c)
 	}
 	var resolveErr error // a partition without a leader must not delay the start of the others
 	for cursors := range slices.Chunk(unstarted, startPartitionsMax) {
 		resolveErr = cmp.Or(resolveErr, s.client.resolve(ctx, cursors))
 	}
 	resolved := slices.DeleteFunc(unstarted, func(c *cursor) bool { return !c.resolved() })
+	for _, c := range resolved {
+		s.noteGroupOffset(c, c.next.value)
+	}
 	for cursors := range slices.Chunk(resolved, startPartitionsMax) {
-		if err := to.exchangeOffsets(ctx, wire.KindCommit, identity, cursors, s.noteGroupOffset); err != nil {
+		if err := to.exchangeOffsets(ctx, wire.KindCommit, wire.Member{Group: to.group, Epoch: -1}, cursors, func(*cursor, int64) {}); err != nil {
 			return err
 		}
 	}
 	return resolveErr
+}
+
+// fetchSubscribed returns cursors at the group's offsets in all subscribed partitions. Any goroutine may call it.
+func (s *Consumer) fetchSubscribed(ctx context.Context, to *coordinator) (all []*cursor, err error) {
+	for _, t := range s.subscribedTopics() {
+		for i := range int32(len(t.Leaders)) {
+			all = append(all, newCursor(t, i, Position{kind: atCommitted}))
+		}
+	}
+	err = to.fetchOffsets(ctx, all)
+	// An offset is unavailable while a transaction is about to change it. That partition needs no start now.
+	if p, ok := errors.AsType[*PartitionError](err); err != nil && (!ok || p.Err != ErrUnavailable) {
+		return nil, err
+	}
+	return all, nil
+}
+
+// noteSubscribed takes the result of fetchSubscribed.
+func (s *Consumer) noteSubscribed(all []*cursor) {
+	patternStarted := false // the group has read by the pattern before, so a match without offsets is a later topic
+	for _, c := range all {
+		if c.resolved() && !c.lacksOffset() {
+			patternStarted = patternStarted || !s.named(c)
+			s.noteGroupOffset(c, c.next.value)
+		}
+	}
+	if !patternStarted {
+		s.patternIsNew = true // also after this consumer has committed some of the starts
+	}
+}
+
+// chooseStart returns the position of a partition in which the group has no offset.
+func (s *Consumer) chooseStart(c *cursor) Position {
+	if offset, seen := s.groupOffsets[c.id]; seen {
+		return AtOffset(offset)
+	}
+	if createdLater := int(c.Partition) >= s.firstTopics[c.id.Topic] || !s.patternIsNew && !s.named(c); createdLater {
+		return Earliest()
+	}
+	return s.config.startOf(c.TopicPartition)
 }
 
 // noteGroupOffset remembers an offset of the group for the partitions to which the start applies.

@@ -1,10 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
+	"slices"
 	"sync/atomic"
 
 	wire "ringlog/internal/nativewire"
@@ -34,39 +34,41 @@ func (c *coordinator) call(ctx context.Context, kind wire.Kind, request, respons
 		c.broker.Store(nil)
 		c.client.metadata.invalidate()
 	}
-	if isGroupGone(err) && hasJoined(request) {
-		return fmt.Errorf("%w: %v", ErrFenced, err)
-	}
 	return err
 }
 
-// isGroupGone recognizes a group that the broker does not have. The protocol has no code for that.
-func isGroupGone(err error) bool {
-	return errors.Is(err, ErrInvalidRequest) && strings.Contains(err.Error(), "there is no group of that id")
-}
-
-// hasJoined reports whether a request comes from a member of a group.
-func hasJoined(request wire.Message) bool {
-	var member wire.Member
-	switch r := request.(type) {
-	case *wire.Heartbeat:
-		member = r.Member
-	case *wire.HeartbeatV2:
-		member = r.Member
-	case *wire.QueueHeartbeat:
-		member = r.Member
-	case *wire.GroupOffsets:
-		member = r.Member
-	case *wire.GroupOffsetsV2:
-		member = r.Member
-	case *wire.TxnCommit:
-		member = r.Offsets.Member
+// callAndRelease runs a call that ctx does not cancel, and releases inFlight when that ends. It returns early if ctx
+// ends, and the lock then keeps the next request from overtaking this one.
+func (c *coordinator) callAndRelease(ctx context.Context, inFlight waitLock, call func(context.Context) error) error {
+	done := make(chan error, 1)
+	go func() {
+		defer inFlight.release()
+		ctx, cancel := context.WithTimeoutCause(c.conns.ctx, c.client.config.RetryTimeout, ErrTimeout)
+		defer cancel()
+		done <- call(ctx)
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
-	return member.Epoch > joinEpoch
 }
 
 // withEpochs maps Commit and Committed to the kinds that also carry leader epochs.
 var withEpochs = map[wire.Kind]wire.Kind{wire.KindCommit: wire.KindCommitV2, wire.KindCommitted: wire.KindCommittedV2}
+
+// fetchOffsets makes one attempt to move the cursors to the group's offsets, or to -1 where it has none.
+func (c *coordinator) fetchOffsets(ctx context.Context, cursors []*cursor) (first error) {
+	for chunk := range slices.Chunk(cursors, startPartitionsMax) {
+		err := c.exchangeOffsets(ctx, wire.KindCommitted, wire.Member{Group: c.group, Epoch: -1}, chunk, (*cursor).moveTo)
+		if _, partial := errors.AsType[*PartitionError](err); err != nil && !partial {
+			return err
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}
 
 // exchangeOffsets commits or fetches offsets, together with their leader epochs if those fit into the request.
 func (c *coordinator) exchangeOffsets(ctx context.Context, kind wire.Kind, identity wire.Member, cursors []*cursor, apply func(*cursor, int64)) error {

@@ -16,7 +16,9 @@ type cursor struct {
 	next      Position // of the first record that Poll has not returned
 	committed int64    // the offset last committed, or -1
 	feed      *feed    // the subscription that delivers it, or nil
+	lookup    *lookup  // that is finding its position, or nil
 	retryAt   time.Time
+	retries   backoff
 	paused    bool
 	history   epochHistory // of the records before next
 	route     route
@@ -34,6 +36,7 @@ type cursor struct {
 	// rewoundFrom is where the cursor was when a transaction was last aborted.
 	rewoundFrom int64
 	skipped     bool // ErrOffsetOutOfRange has moved it, which the application has not confirmed
+	unstored    bool // next is a start that has to be committed before reading begins
 	unannounced bool // OnAssigned has not returned for it
 	recreated   bool // the member has read an earlier topic of that name
 	revoked     bool // the member no longer has it
@@ -50,7 +53,9 @@ func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
 
 func (c *cursor) resolved() bool { return c.next.kind == atOffset }
 
-func (c *cursor) moveTo(offset int64) { c.next, c.history = AtOffset(offset), epochHistory{} }
+func (c *cursor) moveTo(offset int64) {
+	c.next, c.history, c.lookup = AtOffset(offset), epochHistory{}, nil
+}
 
 func partitionsOf(cursors []*cursor) []TopicPartition {
 	partitions := make([]TopicPartition, len(cursors))
@@ -88,6 +93,7 @@ func (c *Client) resolve(ctx context.Context, cursors []*cursor) error {
 	return c.resolveWith(ctx, c.config.isolation(), cursors)
 }
 
+// resolveWith asks all leaders at once.
 func (c *Client) resolveWith(ctx context.Context, isolation uint8, cursors []*cursor) (first error) {
 	view, byLeader := c.metadata.current.Load(), map[string][]*cursor{}
 	for _, cur := range cursors {
@@ -96,25 +102,33 @@ func (c *Client) resolveWith(ctx context.Context, isolation uint8, cursors []*cu
 			byLeader[leader] = append(byLeader[leader], cur)
 		}
 	}
+	results := make(chan error, len(byLeader))
+	for leader, cursors := range byLeader {
+		go func() { results <- c.resolveAt(ctx, leader, isolation, cursors) }()
+	}
+	for range byLeader {
+		first = cmp.Or(first, <-results)
+	}
+	return first
+}
+
+// resolveAt is resolveWith for the cursors of one leader.
+func (c *Client) resolveAt(ctx context.Context, leader string, isolation uint8, cursors []*cursor) error {
+	var response wire.Positions
+	if err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Isolation: isolation, Positions: positionsOf(cursors)}, &response); err != nil {
+		return err
+	}
 	var pastEnd []*cursor
-	apply := func(cur *cursor, offset int64) {
+	err := applyPositions(cursors, &response, func(cur *cursor, offset int64) {
 		if cur.next.kind == atNearestEnd && cur.next.value >= offset {
 			cur.next = Latest()
 			pastEnd = append(pastEnd, cur)
 		} else {
 			cur.moveTo(offset)
 		}
-	}
-	for leader, cursors := range byLeader {
-		var response wire.Positions
-		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Isolation: isolation, Positions: positionsOf(cursors)}, &response)
-		if err == nil {
-			err = applyPositions(cursors, &response, apply)
-		}
-		first = cmp.Or(first, err)
-	}
+	})
 	if len(pastEnd) > 0 {
-		return cmp.Or(first, c.resolveWith(ctx, isolation, pastEnd))
+		return cmp.Or(err, c.resolveAt(ctx, leader, isolation, pastEnd))
 	}
-	return first
+	return err
 }

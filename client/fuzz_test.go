@@ -23,7 +23,7 @@ func FuzzPushedFrames(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		source := &feed{conn: &conn{}}
 		source.cursors = []*cursor{{next: AtOffset(0), feed: source}}
-		s := &Consumer{config: ConsumerConfig{MaxPollRecords: 3, PrefetchBytes: math.MaxInt32}, feeds: map[string]*feed{"": source}}
+		s := &Consumer{client: new(Client), view: new(snapshot), config: ConsumerConfig{MaxPollRecords: 3, PrefetchBytes: math.MaxInt32}, feeds: map[string]*feed{"": source}}
 		defer s.decoder.reader.Close()
 		for r, next := bytes.NewReader(data), new(frame); next.read(r) == nil; next = new(frame) {
 			next.conn = source.conn

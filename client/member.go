@@ -21,13 +21,18 @@ const (
 	staticLeaveEpoch = -2
 	// heartbeatIntervalMax shortens the coordinator's interval, because assignments travel only in heartbeats.
 	heartbeatIntervalMax = time.Second
+	// defaultSessionTimeout is assumed until the coordinator has named the group's.
+	defaultSessionTimeout = 45 * time.Second
 )
+
+var errSessionExpired = fmt.Errorf("%w: no heartbeat has succeeded for the session timeout", ErrFenced)
 
 // member keeps a consumer in its group (KIP-848). It sends heartbeats on its own goroutine; Poll applies
 // the assignments through claim and acknowledge.
 type member struct {
 	consumer    *Consumer
 	coordinator *coordinator
+	heartbeats  heartbeats
 	id          string
 	polls       atomic.Uint64 // odd during Poll
 	wake        signal
@@ -35,6 +40,7 @@ type member struct {
 	running     sync.WaitGroup
 	stall       stallTimer // of heartbeats
 	retries     backoff
+	session     session
 
 	mu     sync.Mutex
 	epoch  int32
@@ -43,6 +49,15 @@ type member struct {
 	lost   bool             // fenced; it rejoins once Poll has dropped its partitions
 	err    error            // for Poll to report
 }
+
+// session is the member's own account of when the coordinator removes it, which it cannot learn while it is cut off.
+type session struct {
+	renewed time.Time // when the last successful heartbeat was sent
+	timeout time.Duration
+	epoch   int32 // of the member when it last asked for timeout
+}
+
+func (s *session) end() time.Time { return s.renewed.Add(s.timeout) }
 
 // assignmentUpdate is what Poll has to apply.
 type assignmentUpdate struct {
@@ -55,6 +70,7 @@ func startMember(s *Consumer) *member {
 	ctx, stop := context.WithCancel(s.ctx)
 	m := &member{consumer: s, id: rand.Text(), wake: newSignal(), stop: stop}
 	m.coordinator = &coordinator{client: s.client, conns: s.conns, group: s.config.Group}
+	m.heartbeats, m.session.timeout = newHeartbeats(m.coordinator), defaultSessionTimeout
 	m.running.Go(func() { m.run(ctx) })
 	return m
 }
@@ -100,14 +116,21 @@ func (m *member) run(ctx context.Context) {
 			m.leave(ctx, leaveEpoch)
 		default:
 			response, err := m.heartbeat(ctx, identity)
-			if ctx.Err() == nil {
-				m.warnOfHeartbeat(err)
+			if ctx.Err() != nil {
+				return
 			}
+			m.warnOfHeartbeat(err)
 			interval = m.apply(response, err)
 			if retriable(err) {
 				interval = m.retries.next(m.consumer.client.metadata.current.Load(), time.Now(), err)
 			} else {
 				m.retries = backoff{}
+			}
+			if err != nil && identity.Epoch != joinEpoch {
+				interval = min(interval, time.Until(m.session.end()))
+			}
+			if err == nil && response.Epoch != m.session.epoch {
+				m.loadSessionTimeout(ctx, response.Epoch)
 			}
 		}
 		select {
@@ -145,18 +168,50 @@ func (m *member) identity() (identity wire.Member, lost bool) {
 	return wire.Member{Group: m.consumer.config.Group, ID: m.id, Epoch: m.epoch}, m.lost
 }
 
+// heartbeat makes one attempt, which ends with the session.
 func (m *member) heartbeat(ctx context.Context, identity wire.Member) (*wire.Assignment, error) {
+	sent := time.Now()
+	if identity.Epoch != joinEpoch {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, m.session.end(), errSessionExpired)
+		defer cancel()
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	kind, request := m.heartbeatRequest(identity)
+	response, err := m.heartbeats.send(ctx, kind, request)
+	if err == nil {
+		m.session.renewed = sent
+	}
+	return response, err
+}
+
+// loadSessionTimeout makes one attempt, which is brief because it delays the next heartbeat. A broker that does not
+// support the request leaves the default in place.
+func (m *member) loadSessionTimeout(ctx context.Context, epoch int32) {
+	ctx, cancel := context.WithTimeoutCause(ctx, m.session.timeout/10, ErrTimeout)
+	defer cancel()
+	var response wire.GroupSession
+	err := m.coordinator.call(ctx, wire.KindGroupSession, &wire.DescribeGroup{Group: m.coordinator.group}, &response)
+	if err == nil && response.TimeoutMillis > 0 {
+		m.session.timeout = time.Duration(response.TimeoutMillis) * time.Millisecond
+	}
+	if !retriable(err) {
+		m.session.epoch = epoch
+	}
+}
+
+func (m *member) heartbeatRequest(identity wire.Member) (wire.Kind, wire.Message) {
 	config := &m.consumer.config
 	request := &wire.Heartbeat{Member: identity, RebalanceTimeoutMillis: int32(config.MaxPollInterval.Milliseconds()), Topics: config.Topics}
 	m.mu.Lock()
 	request.Owned = union(m.owned, m.target) // Poll may claim the target while the request is in flight
 	m.mu.Unlock()
-	var response wire.Assignment
 	if config.InstanceID == "" && config.TopicPattern == "" {
-		return &response, m.coordinator.call(ctx, wire.KindHeartbeat, request, &response)
+		return wire.KindHeartbeat, request
 	}
-	extended := &wire.HeartbeatV2{Heartbeat: *request, InstanceID: config.InstanceID, Pattern: config.TopicPattern}
-	return &response, m.coordinator.call(ctx, wire.KindHeartbeatV2, extended, &response)
+	return wire.KindHeartbeatV2, &wire.HeartbeatV2{Heartbeat: *request, InstanceID: config.InstanceID, Pattern: config.TopicPattern}
 }
 
 // apply takes the outcome of a heartbeat and returns the time until the next one.
@@ -182,25 +237,9 @@ func (m *member) apply(response *wire.Assignment, err error) time.Duration {
 	return retryBackoff
 }
 
-// exchangeOffsets commits or fetches the offsets of cursors.
-func (m *member) exchangeOffsets(ctx context.Context, kind wire.Kind, cursors []*cursor, apply func(*cursor, int64)) error {
-	if len(cursors) == 0 {
-		return nil
-	}
-	identity, lost := m.identity()
-	if lost {
-		return ErrFenced
-	}
-	return m.coordinator.exchangeOffsets(ctx, kind, identity, cursors, apply)
-}
-
-// leave is best effort: the session timeout removes the member otherwise.
 func (m *member) leave(ctx context.Context, epoch int32) {
-	identity, _ := m.identity()
-	identity.Epoch = epoch
-	if _, err := m.heartbeat(ctx, identity); retriable(err) {
-		_, _ = m.heartbeat(ctx, identity) // at the new coordinator
-	}
+	kind, request := m.heartbeatRequest(wire.Member{Group: m.coordinator.group, ID: m.id, Epoch: epoch})
+	m.heartbeats.leave(ctx, kind, request)
 }
 
 func (m *member) close(ctx context.Context) {

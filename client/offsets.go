@@ -33,11 +33,19 @@ func Earliest() Position { return Position{} }
 // Latest is the end of the partition: the next record to be committed.
 func Latest() Position { return Position{kind: atLatest} }
 
-// AtOffset is the record with that offset.
+// AtOffset is the record with that offset. Calls reject a negative one with ErrInvalidRequest.
 func AtOffset(offset int64) Position { return Position{atOffset, offset} }
 
 // AtTime is the first record with a timestamp of t or later, or the end if there is none.
 func AtTime(t time.Time) Position { return Position{atTime, max(t.UnixMilli(), 0)} }
+
+// check rejects a negative offset, which a group would take for none.
+func (p Position) check() error {
+	if p.kind == atOffset && p.value < 0 {
+		return fmt.Errorf("%w: offset %d is negative; the ends of a partition are Earliest() and Latest()", ErrInvalidRequest, p.value)
+	}
+	return nil
+}
 
 // timestamp is the position as a ListOffsets query.
 func (p Position) timestamp() int64 {
@@ -52,15 +60,16 @@ func (p Position) timestamp() int64 {
 
 // Offsets returns the offset of a position in every partition of a topic, indexed by partition.
 func (c *Client) Offsets(ctx context.Context, topic string, at Position) ([]int64, error) {
+	if err := at.check(); err != nil {
+		return nil, err
+	}
 	return c.lookUp(ctx, topic, at, c.resolve)
 }
 
 // CommittedOffsets returns a group's offset in every partition of a topic, or -1 where it has none.
 func (c *Client) CommittedOffsets(ctx context.Context, group, topic string) ([]int64, error) {
 	coordinator := &coordinator{client: c, conns: c.conns, group: group}
-	return c.lookUp(ctx, topic, Position{}, func(ctx context.Context, cursors []*cursor) error {
-		return coordinator.exchangeOffsets(ctx, wire.KindCommitted, wire.Member{Group: group, Epoch: -1}, cursors, (*cursor).moveTo)
-	})
+	return c.lookUp(ctx, topic, Position{}, coordinator.fetchOffsets)
 }
 
 func (c *Client) lookUp(ctx context.Context, topic string, at Position, resolve func(context.Context, []*cursor) error) ([]int64, error) {

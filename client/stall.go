@@ -37,8 +37,8 @@ func (s *Consumer) warnOfStalledPartitions(err error) {
 	now := time.Now()
 	for _, c := range s.cursors {
 		switch {
-		case c.paused, c.feed != nil && now.Sub(c.stall.last) >= stableAfter:
-			c.stall, c.lastErr = stallTimer{}, nil
+		case c.paused && c.resolved(), c.feed != nil && now.Sub(c.stall.last) >= stableAfter:
+			c.stall, c.retries, c.lastErr = stallTimer{}, backoff{}, nil
 		case c.feed == nil && c.stall.failed(now, s.client.config.BrokerTimeout):
 			cause := cmp.Or(c.lastErr, err, ErrTimeout)
 			if s.view.leader(c.id) == "" {

@@ -27,6 +27,9 @@ type TopicConfig struct {
 
 // CreateTopic creates a topic. The error is ErrTopicExists if there already is one of that name.
 func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
+	if err := checkTopicName(name); err != nil {
+		return err
+	}
 	request := &wire.CreateTopic{Name: name, Partitions: cmp.Or(config.Partitions, -1), ReplicationFactor: cmp.Or(config.ReplicationFactor, -1)}
 	for key, value := range config.Configs {
 		if len(value) > wire.StringBytesMax {
@@ -49,6 +52,9 @@ func (c *Client) createTopic(ctx context.Context, request *wire.CreateTopic) err
 // DeleteTopic deletes a topic with its records and committed offsets. The error is ErrUnknownTopic if there is no
 // topic of that name when the call begins. Its retries never delete a topic that is created under that name later.
 func (c *Client) DeleteTopic(ctx context.Context, name string) error {
+	if err := checkTopicName(name); err != nil {
+		return err
+	}
 	var request wire.DeleteTopic
 	var deleted wire.Changed
 	err := c.callAny(ctx, wire.KindPrepareDelete, &wire.PrepareDelete{Name: name}, &request)
@@ -59,6 +65,13 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 		return fmt.Errorf("cannot delete topic %.300q: %w", name, explainUnsupported(err))
 	}
 	return c.loadUntil(ctx, name, func(s *snapshot) bool { return s.index >= deleted.Index })
+}
+
+func checkTopicName(name string) error {
+	if len(name) > topicNameBytesMax || !topicNamePattern.MatchString(name) {
+		return fmt.Errorf("%w name %.300q", ErrInvalidTopic, name)
+	}
+	return nil
 }
 
 // explainUnsupported adds the remedy if a broker does not know an administrative request.
@@ -86,8 +99,8 @@ func (c *Client) topic(ctx context.Context, name string) (*wire.Topic, error) {
 		c.metadata.track(name)
 		return t, nil
 	}
-	if len(name) > topicNameBytesMax || !topicNamePattern.MatchString(name) {
-		return nil, fmt.Errorf("%w name %.300q", ErrInvalidTopic, name)
+	if err := checkTopicName(name); err != nil {
+		return nil, err
 	}
 	c.metadata.track(name)
 	var t *wire.Topic

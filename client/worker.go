@@ -199,14 +199,13 @@ func (w *worker) report(err error) {
 
 // heartbeat keeps the worker in its group until it stops, and returns the function that leaves the group.
 func (w *worker) heartbeat() (leave func()) {
-	to := &coordinator{client: w.client, conns: w.conns, group: w.config.Group}
-	request := &wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: rand.Text()}, Topics: w.config.Topics}
+	beats := newHeartbeats(&coordinator{client: w.client, conns: w.conns, group: w.config.Group})
+	request := wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: rand.Text()}, Topics: w.config.Topics}
 	heard := time.Now()
 	var leaderless stallTimer
 	var retries backoff
 	for interval := time.Duration(0); pause(w.stopping, interval); {
-		var response wire.Assignment
-		err := to.call(w.stopping, wire.KindQueueHeartbeat, request, &response)
+		response, err := beats.send(w.stopping, wire.KindQueueHeartbeat, new(request))
 		if err != nil {
 			interval = retries.next(w.client.metadata.current.Load(), time.Now(), err)
 		}
@@ -229,14 +228,8 @@ func (w *worker) heartbeat() (leave func()) {
 			w.report(fmt.Errorf("still trying to reach the coordinator: %w", err))
 		}
 	}
-	return func() { // best effort: the session timeout removes the member otherwise
-		ctx, cancel := context.WithTimeout(w.conns.ctx, w.client.config.BrokerTimeout)
-		defer cancel()
-		request.Member.Epoch = leaveEpoch
-		if retriable(to.call(ctx, wire.KindQueueHeartbeat, request, new(wire.Assignment))) {
-			_ = to.call(ctx, wire.KindQueueHeartbeat, request, new(wire.Assignment))
-		}
-	}
+	request.Member.Epoch = leaveEpoch
+	return func() { beats.leave(w.conns.ctx, wire.KindQueueHeartbeat, &request) }
 }
 
 // checkLeaders reports an assigned partition that stays without a leader, and so without a feed.

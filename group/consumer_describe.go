@@ -79,3 +79,13 @@ func (g *consumerGroup) named(partitions assign.Partitions) []NamedPartitions {
 	}
 	return named
 }
+
+// DescribeConsumerSession asks for the session timeout of a consumer group. It is answered with a ConsumerSession.
+type DescribeConsumerSession struct{ GroupID string }
+
+// ConsumerSession answers DescribeConsumerSession.
+type ConsumerSession struct{ TimeoutMillis int64 }
+
+func (r *DescribeConsumerSession) step(m *Machine, c call) {
+	c.answer(&ConsumerSession{m.groupSetting(r.GroupID, meta.GroupSessionTimeout, m.config.Consumer.SessionTimeoutMillis)})
+}

@@ -28,6 +28,7 @@ var handlers = map[wire.Kind]handler{
 	wire.KindPrepareDelete:   handle((*call).prepareDelete),
 	wire.KindDeleteTopic:     handle((*call).deleteTopic),
 	wire.KindDescribeGroup:   handle((*call).describeGroup),
+	wire.KindGroupSession:    handle((*call).groupSession),
 	wire.KindInitProducer:    handle((*call).initProducer),
 	wire.KindListOffsets:     handle((*call).listOffsets),
 	wire.KindFindCoordinator: handle((*call).findCoordinator),

@@ -81,6 +81,15 @@ func codeOf(err error) wire.Code {
 	return wire.CodeUnknown
 }
 
+// fenceIfGroupIsGone has a member rejoin a group that the broker no longer has. For a request that joins, the error
+// means that the group is of another type, which no retry changes.
+func fenceIfGroupIsGone(m wire.Member, err error) error {
+	if m.Epoch > 0 && errors.Is(err, group.ErrGroupNotFound) {
+		return fmt.Errorf("%w: %w", wire.CodeMemberFenced, err)
+	}
+	return err
+}
+
 var errUnknownVariant = fmt.Errorf("%w: isolation level or coordinator type", wire.CodeUnsupported)
 
 const messageBytesMax = 512
@@ -91,5 +100,9 @@ func appendResponse(codec *wire.Codec, dst []byte, h wire.Header, response wire.
 		text := err.Error()
 		response = &wire.Failure{Message: text[:min(len(text), messageBytesMax)]}
 	}
-	return codec.AppendFrame(dst, h, response)
+	dst = codec.AppendFrame(dst, h, response)
+	if err := codec.Err(); err != nil {
+		return appendResponse(codec, dst, h, nil, fmt.Errorf("cannot encode the response: %w", err))
+	}
+	return dst
 }

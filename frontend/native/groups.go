@@ -57,7 +57,15 @@ func (c *call) heartbeatV2(ctx context.Context, request *wire.HeartbeatV2) (wire
 			response.Partitions = append(response.Partitions, wire.Partition{Topic: topic.Topic, Number: number})
 		}
 	}
-	return response, result.Err
+	return response, fenceIfGroupIsGone(m, result.Err)
+}
+
+func (c *call) groupSession(ctx context.Context, request *wire.DescribeGroup) (wire.Message, error) {
+	result, err := broker.AskGroup[*group.ConsumerSession](ctx, c.broker, request.Group, &group.DescribeConsumerSession{GroupID: request.Group})
+	if err != nil {
+		return nil, err
+	}
+	return &wire.GroupSession{TimeoutMillis: result.TimeoutMillis}, nil
 }
 
 // hidden reports whether the principal must not learn of a topic.
@@ -114,12 +122,12 @@ func (c *call) commitWith(request *wire.GroupOffsets, store func(*group.OffsetCo
 	}
 	result, err := store(commit)
 	if err != nil {
-		return nil, err
+		return nil, fenceIfGroupIsGone(m, err)
 	}
 	for i, topic := range result.Topics {
 		request.Positions[i].Code = codeOf(topic.Partitions[0].Err)
 	}
-	return &wire.Positions{Positions: request.Positions}, result.Err
+	return &wire.Positions{Positions: request.Positions}, fenceIfGroupIsGone(m, result.Err)
 }
 
 func (c *call) committed(ctx context.Context, request *wire.GroupOffsets) (wire.Message, error) {

@@ -17,6 +17,7 @@ var apis = map[wire.Kind]apistats.API{
 	wire.KindCreateTopic:     apistats.CreateTopics,
 	wire.KindPrepareDelete:   apistats.Metadata,
 	wire.KindDeleteTopic:     apistats.DeleteTopics,
+	wire.KindGroupSession:    apistats.ConsumerGroupDescribe,
 	wire.KindDescribeGroup:   apistats.ConsumerGroupDescribe,
 	wire.KindInitProducer:    apistats.InitProducerID,
 	wire.KindListOffsets:     apistats.ListOffsets,

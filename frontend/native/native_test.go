@@ -160,6 +160,7 @@ func FuzzRequests(f *testing.F) {
 		wire.KindHeartbeatV2: &wire.HeartbeatV2{Heartbeat: wire.Heartbeat{Member: wire.Member{Group: "i", ID: "m"}}, InstanceID: "i", Pattern: "t.*"},
 		wire.KindCommitV2:    withEpochs, wire.KindCommittedV2: withEpochs,
 		wire.KindPrepareDelete: &wire.PrepareDelete{Name: "t"}, wire.KindDeleteTopic: &wire.DeleteTopic{Name: "t", ID: p.Topic}, // deletion is disabled
+		wire.KindGroupSession:  &wire.DescribeGroup{Group: "g"},
 		wire.KindDescribeGroup: &wire.DescribeGroup{Group: "g"},
 	} {
 		if m != nil {

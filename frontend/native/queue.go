@@ -91,7 +91,7 @@ func (c *call) queueHeartbeat(ctx context.Context, request *wire.QueueHeartbeat)
 		RinglogWorker: true,
 	})
 	if err != nil {
-		return nil, err
+		return nil, fenceIfGroupIsGone(m, err)
 	}
 	response := &wire.Assignment{Epoch: result.Epoch, IntervalMillis: result.HeartbeatIntervalMillis}
 	for _, assigned := range result.Assignment { // always complete, because the request names the topics

@@ -71,3 +71,11 @@ func (m *GroupTopic) fields(c *Codec) {
 	c.id(&m.ID)
 	list(c, &m.Committed, 8, (*Codec).i64)
 }
+
+// KindGroupSession asks a coordinator for a GroupSession. Its request is a DescribeGroup.
+const KindGroupSession Kind = 46
+
+// GroupSession says how long a member of a consumer group may go without a heartbeat.
+type GroupSession struct{ TimeoutMillis int64 }
+
+func (m *GroupSession) fields(c *Codec) { c.i64(&m.TimeoutMillis) }

@@ -16,18 +16,34 @@ type Codec struct {
 	failed   bool
 }
 
-// Append appends the encoding of m to dst.
+var errLongString = fmt.Errorf("%w: a name or value is longer than %d bytes", CodeInvalidRequest, StringBytesMax)
+
+// Append appends the encoding of m to dst. If a string is too long, it appends nothing, and Err says so.
 func (c *Codec) Append(dst []byte, m Message) []byte {
 	*c = Codec{buf: dst}
 	m.fields(c)
-	dst, c.buf = c.buf, nil
+	if !c.failed {
+		dst = c.buf
+	}
+	c.buf = nil
 	return dst
 }
 
-// AppendFrame appends a whole frame to dst. It computes h.Length.
+// Err returns why the last Append or AppendFrame appended nothing, or nil.
+func (c *Codec) Err() error {
+	if c.failed {
+		return errLongString
+	}
+	return nil
+}
+
+// AppendFrame is Append for a whole frame. It computes h.Length.
 func (c *Codec) AppendFrame(dst []byte, h Header, m Message) []byte {
 	start := len(dst)
 	dst = c.Append(append(dst, make([]byte, HeaderBytes)...), m)
+	if c.failed {
+		return dst[:start]
+	}
 	h.Length = len(dst) - start
 	h.Put(dst[start:])
 	return dst
@@ -101,16 +117,20 @@ func (c *Codec) id(v *[16]byte) {
 	}
 }
 
-// StringBytesMax is the longest string. The encoder truncates longer ones, so callers check user input first.
+// StringBytesMax is the longest string.
 const StringBytesMax = math.MaxUint16
 
 func (c *Codec) str(v *string) {
-	length := uint16(min(len(*v), StringBytesMax))
+	if !c.decoding && len(*v) > StringBytesMax {
+		c.failed = true
+		return
+	}
+	length := uint16(len(*v))
 	integer(c, &length, 2)
 	if c.decoding {
 		*v = string(c.take(int(length)))
 	} else {
-		c.buf = append(c.buf, (*v)[:length]...)
+		c.buf = append(c.buf, *v...)
 	}
 }
 
