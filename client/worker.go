@@ -35,9 +35,11 @@ type WorkerConfig struct {
 	// Flush, if set, makes the work of finished handlers durable. It runs before each batch of results is sent, so
 	// that many jobs share one fsync. If it fails, Work returns its error and the unsent jobs are retried.
 	// It runs concurrently with handlers, also with a Concurrency of 1, so a buffer that they share needs a mutex.
+	// While a call has taken more than a third of the lock duration, the worker locks no more jobs.
 	Flush func() error
 	// OnError receives the errors that Work survives, such as an unconfirmed result, after which a job may be
-	// delivered again. It may be called concurrently. By default they go to Config.Logger.
+	// delivered again. It may be called concurrently. By default they go to Config.Logger, as they do while a call
+	// has taken longer than Config.BrokerTimeout.
 	OnError func(error)
 }
 
@@ -54,17 +56,18 @@ type worker struct {
 	feeds    sync.WaitGroup
 	settling sync.WaitGroup // tasks whose result is neither confirmed nor given up
 
-	onErrorHangs atomic.Bool
+	overdueOnErrors atomic.Int64 // calls that the worker no longer waits for
 
 	flushing waitLock
 	flushErr error // stays, because a later fsync does not repeat the failure
 
-	mu       sync.Mutex
-	assigned []wire.Partition
-	routes   map[string][]wire.Partition // by leader address; a key stays once it has a feed
-	open     int                         // tasks whose handler has not returned
-	changed  chan struct{}               // closed and replaced when a feed may have something to do
-	failure  error
+	mu           sync.Mutex
+	assigned     []wire.Partition
+	routes       map[string][]wire.Partition // by leader address; a key stays once it has a feed
+	open         int                         // tasks whose handler has not returned
+	changed      chan struct{}               // closed and replaced when a feed may have something to do
+	failure      error
+	flushOverdue bool // no more jobs are locked until Flush returns
 }
 
 // Work joins a share group and calls handler for each job, until ctx ends or an error such as ErrDenied makes
@@ -148,45 +151,12 @@ func (w *worker) fail(err error) {
 	w.stop(err)
 }
 
-// flush calls WorkerConfig.Flush, one call at a time.
-func (w *worker) flush() error {
-	if w.config.Flush == nil {
-		return nil
-	}
-	w.flushing.lock()
-	defer w.flushing.release()
-	if w.flushErr != nil {
-		return w.flushErr
-	}
-	returned, err := awaitGuarded(w.conns.ctx, startGuarded(w.config.Flush))
-	if !returned {
-		err = fmt.Errorf("%w: WorkerConfig.Flush has not returned", ErrTimeout)
-	}
-	if w.flushErr = err; err != nil {
-		w.fail(err)
-	}
-	return err
-}
-
-// callOnError survives a panic. Once a call has outlasted the connections, further errors are logged.
-func (w *worker) callOnError(reported error) {
-	returned, err := awaitGuarded(w.conns.ctx, startGuarded(func() error {
-		w.config.OnError(reported)
-		return nil
-	}))
-	if !returned {
-		w.onErrorHangs.Store(true)
-	} else if err != nil {
-		w.client.log.warn("worker's OnError panicked", "queue", w.config.Group, "error", err)
-	}
-}
-
 // report has a log message for each kind of error, so that the rate limit of one does not hide another.
 func (w *worker) report(err error) {
 	group, log := w.config.Group, &w.client.log
 	_, ofJob := errors.AsType[*JobError](err)
 	switch {
-	case w.config.OnError != nil && !w.onErrorHangs.Load():
+	case w.config.OnError != nil && w.overdueOnErrors.Load() == 0:
 		w.callOnError(fmt.Errorf("queue %q: %w", group, err))
 	case errors.Is(err, errPanic):
 		log.warn("job handler panicked", "queue", group, "error", err)

@@ -28,7 +28,7 @@ func (w *worker) demand(address string) demand {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d := demand{w.routes[address], w.config.Concurrency + w.config.Prefetch - w.open, w.changed}
-	if len(d.partitions) == 0 || d.jobs <= w.config.Prefetch/2 || w.stopping.Err() != nil {
+	if len(d.partitions) == 0 || d.jobs <= w.config.Prefetch/2 || w.flushOverdue || w.stopping.Err() != nil {
 		d.jobs = 0
 	}
 	return d

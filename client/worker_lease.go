@@ -118,7 +118,7 @@ func (l *lease) sendResults() {
 		if len(finished) == 0 {
 			continue
 		}
-		if err := l.worker.flush(); err != nil {
+		if err := l.worker.flush(l.spareTime()); err != nil {
 			for _, t := range finished {
 				t.ack = t.id.ack(err)
 			}
@@ -178,24 +178,52 @@ func (l *lease) renewed(t *task, err error) {
 	}
 }
 
-// send acknowledges tasks and calls done for each.
+// spareTime is how long a result or a renewal may be delayed without risking a lock.
+func (l *lease) spareTime() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lock / 3
+}
+
+// send acknowledges tasks and calls done for each. It repeats what the broker has turned away for the moment.
 func (l *lease) send(tasks []*task, ackOf func(*task) wire.Ack, done func(*task, error)) {
-	for chunk := range slices.Chunk(tasks, acksMax) {
-		request := &wire.Acknowledge{Group: l.worker.config.Group, Records: make([]wire.Ack, len(chunk))}
-		for i, t := range chunk {
-			request.Records[i] = ackOf(t)
-		}
-		var response wire.Acknowledged
-		err := l.conn.call(l.conn.ctx, wire.KindAcknowledge, request, &response)
-		if err == nil && len(response.Codes) != len(chunk) {
-			err = wire.ErrMalformed
-		}
-		for i, t := range chunk {
-			if err == nil && response.Codes[i] != 0 {
-				done(t, response.Codes[i])
-			} else {
-				done(t, err)
+	client := l.worker.client
+	deadline := time.Now().Add(min(l.spareTime(), client.config.RetryTimeout))
+	var retries backoff
+	for len(tasks) > 0 {
+		var again []*task
+		var cause error
+		for chunk := range slices.Chunk(tasks, acksMax) {
+			codes, err := l.acknowledge(chunk, ackOf)
+			for i, t := range chunk {
+				result, temporary := err, retriable(err)
+				if err == nil && codes[i] != 0 { // the other retriable codes mean that the lock is gone
+					result, temporary = codes[i], codes[i] == wire.CodeUnavailable || codes[i] == wire.CodeNotCoordinator
+				}
+				if temporary && !l.conn.failed() && time.Now().Before(deadline) {
+					again, cause = append(again, t), result
+				} else {
+					done(t, result)
+				}
 			}
 		}
+		tasks = again
+		if len(tasks) > 0 {
+			pause(l.conn.ctx, min(retries.next(client.metadata.current.Load(), time.Now(), cause), time.Until(deadline)))
+		}
 	}
+}
+
+// acknowledge makes one attempt, and returns a code for each task.
+func (l *lease) acknowledge(tasks []*task, ackOf func(*task) wire.Ack) ([]wire.Code, error) {
+	request := &wire.Acknowledge{Group: l.worker.config.Group, Records: make([]wire.Ack, len(tasks))}
+	for i, t := range tasks {
+		request.Records[i] = ackOf(t)
+	}
+	var response wire.Acknowledged
+	err := l.conn.call(l.conn.ctx, wire.KindAcknowledge, request, &response)
+	if err == nil && len(response.Codes) != len(tasks) {
+		err = wire.ErrMalformed
+	}
+	return response.Codes, err
 }
