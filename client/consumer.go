@@ -304,7 +304,8 @@ func (s *Consumer) Offsets() map[TopicPartition]int64 {
 	return offsets
 }
 
-// Seek makes the next Poll continue an assigned partition at a position. It also sets what Commit commits.
+// Seek makes the next Poll continue an assigned partition at a position. It also sets what Commit and
+// CommitTransaction commit.
 func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Position) error {
 	if err := to.check(); err != nil {
 		return &PartitionError{partition, err}
@@ -333,6 +334,7 @@ func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Positi
 	c.moveTo(found.next.value)
 	c.feed, c.retryAt, c.rewoundFrom = nil, time.Time{}, 0
 	c.skipped, c.inDoubt, c.unstored = false, false, false
+	c.sought = true
 	c.publish()
 	s.inbox.invalidate()
 	return nil

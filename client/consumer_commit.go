@@ -152,7 +152,7 @@ func (s *Consumer) prepareCommit(ctx context.Context, targets commitTargets) (id
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case passesInput:
-		err = ledgers.check(&s.input, nil)
+		err = ledgers.check(&s.input)
 	}
 	return identity, changed, err
 }

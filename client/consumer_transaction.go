@@ -31,7 +31,7 @@ func (s *Consumer) join(ctx context.Context, own *ledger, o *outcome, aborting b
 		return err
 	}
 	defer s.state.release()
-	s.input.link(own)
+	s.input.link(s.client, own)
 	if o == nil || s.ending.outcome == o {
 		return nil
 	}
@@ -80,13 +80,16 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction, own *le
 		return false, err
 	}
 	defer s.state.release()
-	if err := ledgers.check(&s.input, own); err != nil {
+	if err := s.checkInTransaction(ctx, own); err != nil {
 		return false, err
 	}
 	if s.lostPolled { // the new owner processes those records again
 		return false, ErrFenced
 	}
-	cursors := s.cursorsWhere(func(c *cursor) bool { return c.polled && c.resolved() })
+	view := s.client.metadata.current.Load()
+	cursors := s.cursorsWhere(func(c *cursor) bool {
+		return c.resolved() && (c.polled || c.sought && view.topicByID(c.id.Topic) != nil)
+	})
 	if len(cursors) == 0 {
 		s.ending.stored = true
 		return false, nil
@@ -102,6 +105,9 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction, own *le
 			if request.Offsets.Member, lost = s.member.identity(); lost {
 				return ErrFenced
 			}
+			if err := s.checkInputExists(cursors); err != nil {
+				return err
+			}
 			var response wire.Positions
 			if err := s.member.coordinator.call(ctx, wire.KindTxnCommit, request, &response); err != nil {
 				return err
@@ -111,6 +117,22 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction, own *le
 	})
 	s.ending.stored = err == nil
 	return true, err
+}
+
+// checkInputExists fails a transaction whose offsets the group would never accept. A member loses the partitions of a
+// deleted topic, so the error is also that of a rebalance.
+func (s *Consumer) checkInputExists(cursors []*cursor) error {
+	view := s.client.metadata.current.Load()
+	for _, c := range cursors {
+		switch {
+		case view.topicByID(c.id.Topic) != nil:
+		case view.isDenied(c.Topic):
+			return &PartitionError{c.TopicPartition, ErrDenied}
+		default:
+			return &PartitionError{c.TopicPartition, fmt.Errorf("%w: %w", ErrFenced, ErrUnknownTopic)}
+		}
+	}
+	return nil
 }
 
 // endTransaction applies an outcome. If it is unknown, the group's offsets will tell whether to repeat the input.
@@ -133,6 +155,9 @@ func (s *Consumer) endTransaction(state outcomeState) {
 			s.inbox.invalidate()
 		}
 		c.polled = false
+		if state == outcomeCommitted && ended.sent && c.next.value == c.sentOffset {
+			c.sought = false
+		}
 		if state == outcomeCommitted && c.resolved() && c.next.value >= c.rewoundFrom {
 			c.rewoundFrom = 0
 		}

@@ -30,6 +30,8 @@ type cursor struct {
 	// unconfirmed says that Poll has returned records, from firstUnconfirmed on, that may not have been processed.
 	unconfirmed      bool
 	firstUnconfirmed int64
+	// sought says that Seek has set a position that no transaction has committed yet.
+	sought bool
 	// inDoubt says that a transaction with an unknown outcome may have committed sentOffset.
 	inDoubt    bool
 	sentOffset int64

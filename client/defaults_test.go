@@ -138,6 +138,7 @@ func reusedRecords(f *fixture) {
 func isolation(f *fixture, address string) {
 	p := f.producer(client.ProducerConfig{TransactionalID: f.topic})
 	f.send(p, 0, 5)
+	f.check(p.Flush(f.ctx))
 	f.check(p.AbortTransaction(f.ctx))
 	f.send(p, 5, 10)
 	f.check(p.CommitTransaction(f.ctx))

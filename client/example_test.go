@@ -117,8 +117,9 @@ func copyExactlyOnce(ctx context.Context, c *client.Client, topic string) error 
 		if errors.Is(aborted, client.ErrAlreadyCommitted) {
 			continue
 		}
-		// A rebalance or a timeout is worth another attempt. A rejected record would fail again, and a replaced producer cannot abort.
-		temporary := errors.Is(err, client.ErrFenced) || errors.Is(err, client.ErrTimeout) || errors.Is(err, client.ErrProducerFenced)
+		// A rebalance, a timeout or lost output is worth another attempt. A rejected record would fail again, and a replaced producer cannot abort.
+		temporary := errors.Is(err, client.ErrFenced) || errors.Is(err, client.ErrTimeout) ||
+			errors.Is(err, client.ErrProducerFenced) || errors.Is(err, client.ErrTransactionState)
 		if aborted != nil || !temporary {
 			return errors.Join(err, aborted)
 		}

@@ -91,6 +91,7 @@ func (p *Producer) stopAdmitting() (first bool) {
 		return false
 	}
 	p.closed = true
+	p.discardOnClose()
 	p.freeSpace(nil) // wakes the callers that wait for space
 	p.release()
 	p.checkDrained()

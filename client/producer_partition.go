@@ -70,6 +70,10 @@ func (p *partition) ready() bool {
 
 // send queues all batches that are ready and returns the connection to flush, if any.
 func (p *partition) send() (flush *conn) {
+	if p.producer.txn.discarding {
+		p.discard()
+		return nil
+	}
 	for p.ready() {
 		b := p.queue[p.sent]
 		if p.sent++; b.done {

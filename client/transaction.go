@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,8 @@ var (
 	errNotTransactional = fmt.Errorf("%w: a transaction needs a TransactionalID, and consumers with Group and ManualCommit", ErrInvalidRequest)
 
 	errEnding = fmt.Errorf("%w: CommitTransaction or AbortTransaction has to succeed first", ErrTransactionState)
+
+	errDiscarded = fmt.Errorf("%w: the record's transaction is being aborted", ErrTransactionState)
 )
 
 type outcomeState uint32
@@ -56,6 +59,7 @@ func (o *outcome) state() outcomeState {
 type transaction struct {
 	coordinator *coordinator // nil if the producer is not transactional
 	ledger      *ledger      // likewise
+	init        wire.InitProducer
 
 	endLock    waitLock // serializes commit and abort, and guards the next four fields
 	hasOffsets bool
@@ -64,9 +68,10 @@ type transaction struct {
 	outcome    *outcome // set from the first attempt to end the transaction
 
 	// Guarded by Producer.mu.
-	used   bool  // it has records
-	ending bool  // it takes no more records
-	failed error // first failure of a record
+	used       bool  // it has records
+	ending     bool  // it takes no more records
+	discarding bool  // it sends no more records
+	failed     error // first failure of a record
 }
 
 // initID obtains the producer's ID. With a transactional ID, that fences earlier producers.
@@ -82,13 +87,14 @@ func (p *Producer) initID(ctx context.Context) (err error) {
 	}
 	p.txn.coordinator = &coordinator{client: c, conns: c.conns, group: id, keyType: wire.TransactionCoordinator}
 	p.txn.endLock = newWaitLock()
-	return p.nextTransaction(ctx, wire.KindInitProducer, &wire.InitProducer{TransactionalID: id, TimeoutMillis: int32(timeout)}, outcomeOpen)
+	p.txn.init = wire.InitProducer{TransactionalID: id, TimeoutMillis: int32(timeout)}
+	return p.nextTransaction(ctx, wire.KindInitProducer, &p.txn.init, outcomeOpen)
 }
 
 // openLedger starts the ledger of a transactional producer. REQUIRES: p.ctx is set.
 func (p *Producer) openLedger() {
 	if p.txn.coordinator != nil {
-		p.txn.ledger = ledgers.add(transactionKey{p.client.metadata.current.Load().cluster, p.config.TransactionalID})
+		p.txn.ledger = ledgers.add(p.client, transactionKey{p.client.metadata.current.Load().cluster, p.config.TransactionalID})
 		context.AfterFunc(p.ctx, func() { ledgers.close(p.txn.ledger) })
 	}
 }
@@ -101,6 +107,12 @@ func (p *Producer) nextTransaction(ctx context.Context, kind wire.Kind, request 
 	if err := p.client.retry(ctx, func(ctx context.Context) error { return t.coordinator.call(ctx, kind, request, &next) }); err != nil {
 		return err
 	}
+	p.startTransaction(next, ended)
+	return nil
+}
+
+func (p *Producer) startTransaction(next wire.Producer, ended outcomeState) {
+	t := &p.txn
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t.outcome != nil {
@@ -111,13 +123,12 @@ func (p *Producer) nextTransaction(ctx context.Context, kind wire.Kind, request 
 		t.outcome = nil
 	}
 	p.id, p.epoch, t.failed, p.unreported = next.ID, next.Epoch, nil, nil
-	t.used, t.ending, t.hasOffsets, t.commitSent, t.abortSent = false, false, false, false, false
+	t.used, t.ending, t.discarding, t.hasOffsets, t.commitSent, t.abortSent = false, false, false, false, false, false
 	for _, topic := range p.topics {
 		for _, part := range topic.partitions {
 			part.producerID, part.epoch, part.sequence, part.pipelined = next.ID, next.Epoch, 0, false
 		}
 	}
-	return nil
 }
 
 // endTransaction seals the transaction and calls end, after which the consumers follow the outcome.
@@ -155,7 +166,7 @@ func (p *Producer) endTransaction(ctx context.Context, consumers []*Consumer, ab
 	return err
 }
 
-// seal stops new records and waits for the buffered ones. After it, the state of the transaction no longer changes.
+// seal stops new records and waits for the results of the buffered ones. After it, the transaction no longer changes.
 func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting bool) (_ wire.Transaction, err error) {
 	if p.txn.outcome == nil {
 		p.txn.outcome = &outcome{producer: p.ctx}
@@ -165,6 +176,9 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting boo
 	}
 	p.mu.Lock()
 	p.txn.ending = true
+	if aborting {
+		p.discardBuffered()
+	}
 	id := wire.Transaction{TransactionalID: p.config.TransactionalID, Producer: wire.Producer{ID: p.id, Epoch: p.epoch}}
 	p.mu.Unlock()
 	p.flushTransaction(ctx)
@@ -185,6 +199,9 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 		case t.failed != nil:
 			return t.failed
 		}
+		if len(consumers) > 0 {
+			t.ledger.noteSealed()
+		}
 		for i := 0; i < len(consumers) && !t.commitSent; i++ {
 			sent, err := consumers[i].sendOffsets(ctx, id, t.ledger)
 			t.hasOffsets = t.hasOffsets || sent
@@ -192,27 +209,71 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 				return err
 			}
 		}
-		request := &wire.EndTxn{Transaction: id} // the coordinator can only abort an empty transaction
-		t.commitSent = t.used || t.hasOffsets
-		if t.commitSent {
-			request.Commit = 1
+		if !t.used && !t.hasOffsets { // the coordinator can only abort an empty transaction
+			return p.sendAbort(ctx, id, outcomeCommitted)
 		}
-		return p.nextTransaction(ctx, wire.KindEndTxn, request, outcomeCommitted)
+		t.commitSent = true
+		return p.nextTransaction(ctx, wire.KindEndTxn, &wire.EndTxn{Transaction: id, Commit: 1}, outcomeCommitted)
 	})
 }
 
 // AbortTransaction discards the transaction and rewinds the given consumers to where it began. It may be repeated
-// after an error. The producer can be used again after nil or ErrAlreadyCommitted.
+// after an error. The producer can be used again after nil or ErrAlreadyCommitted. Records that were still buffered
+// are not sent, and their callbacks get ErrTransactionState.
 func (p *Producer) AbortTransaction(ctx context.Context, consumers ...*Consumer) error {
 	return p.endTransaction(ctx, consumers, true, func(id wire.Transaction) error {
 		t := &p.txn
 		t.abortSent = true
-		err := p.nextTransaction(ctx, wire.KindEndTxn, &wire.EndTxn{Transaction: id}, outcomeAborted)
+		err := p.sendAbort(ctx, id, outcomeAborted)
 		if t.commitSent && errors.Is(err, ErrTransactionState) {
 			return cmp.Or(p.nextTransaction(ctx, wire.KindEndTxn, &wire.EndTxn{Transaction: id, Commit: 1}, outcomeCommitted), ErrAlreadyCommitted)
 		}
 		return err
 	})
+}
+
+// sendAbort aborts the transaction at its coordinator. If that does not know the transactional ID, which has expired or
+// was lost with the cluster, no other producer has the ID and nothing is left to abort. Only a commit that was sent
+// may then have taken effect.
+func (p *Producer) sendAbort(ctx context.Context, id wire.Transaction, ended outcomeState) error {
+	err := p.nextTransaction(ctx, wire.KindEndTxn, &wire.EndTxn{Transaction: id}, ended)
+	if p.txn.commitSent || !errors.Is(err, ErrProducerFenced) || !strings.HasSuffix(err.Error(), wire.UnknownTransactionalID) {
+		return err
+	}
+	if isClosed(p.drained) { // a producer that is closing needs no new ID
+		p.startTransaction(id.Producer, ended)
+		return nil
+	}
+	return p.nextTransaction(ctx, wire.KindInitProducer, &p.txn.init, ended)
+}
+
+// discardBuffered fails the records of a transaction that will be aborted. Those of a partition that is waiting for
+// responses follow when these have arrived. REQUIRES: p.mu.
+func (p *Producer) discardBuffered() {
+	p.txn.discarding = true
+	for _, topic := range p.topics {
+		for _, part := range topic.partitions {
+			part.discard()
+		}
+	}
+}
+
+// discardOnClose leaves the records only to a commit that is waiting for them. REQUIRES: p.mu.
+func (p *Producer) discardOnClose() {
+	if p.txn.coordinator != nil && p.txn.endLock.tryAcquire() {
+		defer p.txn.endLock.release()
+		p.discardBuffered()
+	}
+}
+
+func (p *partition) discard() {
+	if p.inFlight > 0 {
+		return
+	}
+	for _, b := range p.queue {
+		b.unwatched = b.unwatched && b.done // Flush and Close do not report what the application has given up
+	}
+	p.failAll(errDiscarded)
 }
 
 func (c *Config) isolation() uint8 {

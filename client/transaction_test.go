@@ -3,7 +3,9 @@ package client_test
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,6 +29,15 @@ func (c *copier) newProducer(suffix string) *client.Producer {
 	return c.fixture.producer(client.ProducerConfig{TransactionalID: c.topic + suffix})
 }
 
+func (c *copier) inOtherClient(suffix string) *client.Producer {
+	other := newFixture(c.TB, c.kafka, quietConfig(c.address), client.TopicConfig{Partitions: 1})
+	return other.producer(client.ProducerConfig{TransactionalID: c.topic + suffix})
+}
+
+func (c *copier) newConsumer() *client.Consumer {
+	return c.fixture.consumer(client.ConsumerConfig{Group: c.topic, ManualCommit: true, MaxPollRecords: 1})
+}
+
 func (c *copier) write(p *client.Producer, r client.Record) {
 	r.Topic = c.out
 	_, err := p.Produce(c.ctx, r)
@@ -44,6 +55,20 @@ func (c *copier) step(step string) {
 		for _, r := range c.polled {
 			c.write(c.producer, r)
 		}
+	case "send-first":
+		c.write(c.producer, c.polled[0])
+	case "send-elsewhere":
+		r := c.polled[0]
+		r.Topic = c.topic + "-elsewhere"
+		_, err := c.producer.Produce(c.ctx, r)
+		c.check(err)
+	case "send-reversed":
+		for _, r := range slices.Backward(c.polled) {
+			c.write(c.producer, r)
+		}
+	case "new-consumer":
+		c.check(c.consumer.Close(c.ctx))
+		c.consumer = c.newConsumer()
 	case "commit":
 		c.check(c.producer.CommitTransaction(c.ctx, c.consumer))
 		c.polled = nil
@@ -65,8 +90,15 @@ func (c *copier) step(step string) {
 	case "swap":
 		c.producer, c.spare = c.spare, c.producer
 	case "other-client":
-		other := newFixture(c.TB, c.kafka, quietConfig(c.address), client.TopicConfig{Partitions: 1})
-		c.producer = other.producer(client.ProducerConfig{TransactionalID: c.topic})
+		c.producer = c.inOtherClient("")
+	case "other-client-and-id":
+		c.producer = c.inOtherClient("-other")
+	case "spare-in-other-client":
+		c.check(c.CreateTopic(c.ctx, c.topic+"-elsewhere", client.TopicConfig{Partitions: 1}))
+		c.spare = c.inOtherClient("-spare")
+	case "unrelated-write-elsewhere":
+		_, err := c.spare.Produce(c.ctx, client.Record{Topic: c.topic + "-elsewhere"})
+		c.check(err)
 	case "unrelated-write":
 		c.write(c.spare, c.numbered(99))
 	case "unrelated-abort":
@@ -122,14 +154,19 @@ func newCopier(t *testing.T, kafka, address string) *copier {
 	f.check(f.CreateTopic(f.ctx, c.out, client.TopicConfig{Partitions: 1}))
 	f.sendTo(client.TopicPartition{Topic: f.topic}, 0, copiedRecords)
 	c.producer, c.spare = c.newProducer(""), c.newProducer("-spare")
-	c.consumer = f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true, MaxPollRecords: 1})
+	c.consumer = c.newConsumer()
 	return c
 }
 
-// The programs run one at a time, because each would be an unrelated producer for the others.
+// The programs run side by side, which must not disturb them.
 func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	var running sync.WaitGroup
+	defer running.Wait()
+	start := func(name string, run func(*copier)) {
+		running.Go(func() { t.Run(name, func(t *testing.T) { run(newCopier(t, broker.Address, address)) }) })
+	}
 	for _, program := range []string{
 		// Mistakes.
 		"poll send close same-id poll send commit-fails rewind",
@@ -148,7 +185,16 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"assigned poll send plain-commit-fails abort plain-commit-fails commit-offsets-fails rewind commit-offsets-fails",
 		"assigned poll send close same-id poll plain-commit-fails rewind",
 		"assigned seek-1 poll seek-0 poll send rewind",
+		"poll poll send-first abort send commit-fails rewind",
+		"poll poll send-all abort send-first send-first commit-fails rewind",
+		"spare-in-other-client assigned poll send abort send-elsewhere commit-output plain-commit-fails rewind",
+		"poll send commit new-consumer poll send close other-id poll send commit-fails rewind",
+		"other-client poll send close other-client-and-id poll send commit-fails rewind",
+		"spare-in-other-client poll send abort send-elsewhere commit-fails rewind",
 		// Correct programs.
+		"poll poll send-reversed abort send-all commit",
+		"spare-in-other-client poll unrelated-write-elsewhere unrelated-abort poll send-all commit",
+		"spare-in-other-client poll unrelated-write-elsewhere other-id poll send-all commit unrelated-abort",
 		"poll send abort send commit",
 		"poll send abort send abort send commit",
 		"poll send poll send abort send-all commit",
@@ -163,8 +209,7 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"assigned poll unrelated-write unrelated-abort poll send-all commit",
 		"poll send commit-output unrelated-write unrelated-abort plain-commit",
 	} {
-		t.Run(program, func(t *testing.T) {
-			c := newCopier(t, broker.Address, address)
+		start(program, func(c *copier) {
 			for step := range strings.FieldsSeq(program) {
 				c.step(step)
 			}
@@ -175,7 +220,7 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"lost commit": commitWithUnknownOutcome, "timeout": transactionTimesOut, "fenced": replacedProducerCannotAbort,
 		"automatic commits": automaticCommitsStopAtAbortedOutput,
 	} {
-		t.Run(name, func(t *testing.T) { run(newCopier(t, broker.Address, address)) })
+		start(name, run)
 	}
 }
 

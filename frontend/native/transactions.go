@@ -2,6 +2,7 @@ package native
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"ringlog/group"
@@ -19,6 +20,14 @@ func (c *call) endTxn(ctx context.Context, request *wire.EndTxn) (wire.Message, 
 		return nil, fmt.Errorf("%w: commit must be 0 or 1", wire.CodeInvalidRequest)
 	}
 	next, err := c.broker.EndTransaction(ctx, txn.End{ID: request.TransactionalID, Producer: txn.Producer(request.Producer), Commit: request.Commit == 1, Bump: true})
+	if errors.Is(err, txn.ErrProducerMapping) { // the client may start over unless another producer has the ID
+		switch _, lookup := c.broker.DescribeTransaction(ctx, request.TransactionalID); {
+		case errors.Is(lookup, txn.ErrUnknownID):
+			err = fmt.Errorf("%w: %s", err, wire.UnknownTransactionalID)
+		case lookup != nil:
+			err = lookup
+		}
+	}
 	return (*wire.Producer)(&next), err
 }
 

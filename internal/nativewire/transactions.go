@@ -31,6 +31,9 @@ func (m *TxnCommit) fields(c *Codec) {
 	m.Offsets.fields(c)
 }
 
+// UnknownTransactionalID ends the message of an EndTxn that fails with CodeProducerFenced although no producer has the ID.
+const UnknownTransactionalID = "unknown transactional id"
+
 // EndTxn ends a transaction. The response is the Producer of the next one.
 type EndTxn struct {
 	Transaction
