@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -305,4 +306,21 @@ func automaticCommitsStopAtAbortedOutput(c *copier) {
 	c.step("poll")
 	c.wantErr(c.consumer.Close(c.ctx), client.ErrTransactionState)
 	c.wantCommitted(c.topic+"-automatic", -1)
+}
+
+func TestTransactionalProducersOutliveTheirCluster(t *testing.T) {
+	t.Parallel()
+	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	c := newCopier(t, broker.Address, address)
+	c.write(c.producer, c.numbered(99))
+	broker.Kill()
+	c.check(os.RemoveAll(broker.DataDirectory))
+	broker.Restart()
+	c.check(c.spare.Close(c.ctx))
+	c.check(c.producer.AbortTransaction(c.ctx))
+	other := newFixture(t, broker.Address, quietConfig(address), client.TopicConfig{Partitions: 1})
+	c.out = other.topic
+	c.write(c.producer, c.numbered(0))
+	c.check(c.producer.CommitTransaction(c.ctx))
+	c.wantNumbers(other.read(other.consumer(client.ConsumerConfig{}), 1), 0, 1)
 }
