@@ -98,6 +98,7 @@ type Consumer struct {
 	lastPoll        time.Time
 	lastCommit      time.Time
 	autoCommit      *autoCommit // whose result Poll has not taken yet
+	handoverErr     error       // of the last commit before a revocation
 	commitStall     stallTimer  // of automatic commits
 	retries         backoff     // of reconcile
 	retryAt         time.Time   // when the next retry of reconcile is due

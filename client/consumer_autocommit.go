@@ -91,7 +91,16 @@ func (s *Consumer) finishAutoCommit() error {
 
 // commitBeforeRevoking makes one attempt. If Poll's context ends first, the next Poll waits for the same attempt, and
 // then has nothing left to send.
-func (s *Consumer) commitBeforeRevoking(polling context.Context) error {
+func (s *Consumer) commitBeforeRevoking(polling context.Context) (err error) {
+	if s.handoverErr != nil && time.Now().Before(s.retryAt) { // the end of each attempt causes a reconcile
+		return s.handoverErr
+	}
+	defer func() {
+		s.handoverErr = nil
+		if s.autoCommit == nil { // otherwise err is that of Poll's context
+			s.handoverErr = err
+		}
+	}()
 	if earlier := s.autoCommit; earlier != nil {
 		if err := s.awaitAutoCommit(polling); err != nil || earlier.err != nil {
 			return err

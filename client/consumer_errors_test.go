@@ -21,6 +21,7 @@ type faultyBroker struct {
 	heartbeatCode atomic.Int32
 	committedCode atomic.Int32
 	leaderEpoch   atomic.Int32 // also of the records from offset 1 on
+	revoking      atomic.Bool  // the assignment is empty, and commits fail
 	groupGone     atomic.Bool  // until the next member joins
 	requests      atomic.Int64 // other than pings
 }
@@ -65,6 +66,13 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		}
 		header.Code = wire.Code(b.heartbeatCode.Load())
 		response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000, Partitions: []wire.Partition{{}}}
+		if b.revoking.Load() {
+			response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000}
+		}
+	case wire.KindCommitV2:
+		if b.revoking.Load() && b.requests.Load() < 1000 { // ends a loop without a delay
+			header.Code = wire.CodeNotCoordinator
+		}
 	case wire.KindGroupSession:
 		response = &wire.GroupSession{TimeoutMillis: b.sessionMillis}
 	case wire.KindCommittedV2:

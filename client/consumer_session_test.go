@@ -46,3 +46,16 @@ func TestMemberKeepsPartitionsForItsSession(t *testing.T) {
 		})
 	}
 }
+
+func TestFailingCommitBeforeRevocationBacksOff(t *testing.T) {
+	withFaultyBroker(t, ConsumerConfig{Group: "g"}, func(*faultyBroker) {}, func(t *testing.T, b *faultyBroker, s *Consumer) {
+		pollFor(t, s, time.Second, nil)
+		b.revoking.Store(true)
+		b.requests.Store(0)
+		pollFor(t, s, 10*time.Second, nil)
+		if requests := b.requests.Load(); requests > 200 || len(s.Assignment()) != 1 {
+			t.Errorf("%d requests in 10 s, assignment %v", requests, s.Assignment())
+		}
+		b.revoking.Store(false)
+	})
+}
