@@ -24,6 +24,7 @@ type fakeNetwork struct {
 	// Set before the first connection.
 	bytesPerSecond int  // of the uplink; 0 is unlimited
 	blocking       bool // a write waits for the uplink
+	shared         bool // "b" leads all partitions but the first
 	oldBrokers     bool // they send no progress reports
 
 	refuses, hangsUp, dropsOnProduce atomic.Bool  // broker "a" only
@@ -214,7 +215,11 @@ func (s *fakeSession) serve() {
 			if n.fenced.Load() {
 				brokers = brokers[:1]
 			}
-			response = &wire.Metadata{ClusterID: n.t.Name(), Index: n.index.Load(), Brokers: brokers, Topics: []wire.Topic{{Name: "t", BatchBytesMax: 1 << 20, Leaders: []int32{1, 1, 1, 1}}}}
+			leaders := []int32{1, 1, 1, 1}
+			if n.shared {
+				leaders = []int32{1, 2, 2, 2}
+			}
+			response = &wire.Metadata{ClusterID: n.t.Name(), Index: n.index.Load(), Brokers: brokers, Topics: []wire.Topic{{Name: "t", BatchBytesMax: 1 << 20, Leaders: leaders}}}
 		case wire.KindProduce:
 			var request wire.Produce
 			if new(wire.Codec).Decode(f.body, &request) != nil || n.dropsOnProduce.Load() {

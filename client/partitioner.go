@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"ringlog/internal/base/keyhash"
 	wire "ringlog/internal/nativewire"
@@ -46,6 +47,10 @@ func (p *Producer) choosePartition(ctx context.Context, r Record) (chosen int32,
 // stickyBytesMin is how much goes to one partition before records without a key move on to the next.
 const stickyBytesMin = 16 << 10
 
+// slowPartitionMargin is how much longer than its peers a partition may keep a batch waiting, and still get records
+// without a key.
+const slowPartitionMargin = 250 * time.Millisecond
+
 // topicState is a producer's state for one topic.
 type topicState struct {
 	*wire.Topic
@@ -55,15 +60,44 @@ type topicState struct {
 	deleted     bool
 }
 
-// stickyPartition changes partitions only between batches, and skips those that are failing.
+// stickyPartition changes partitions only between batches, and skips those that are failing or slow.
 func (t *topicState) stickyPartition(bytes, batchBytes int) *partition {
 	for range t.partitions {
 		p := t.partitions[t.sticky]
-		if p.leader != "" && !p.backoff && (t.stickyBytes < stickyBytesMin || p.openBatch(bytes, batchBytes) != nil) {
+		if !p.failing() && !p.slow && (t.stickyBytes < stickyBytesMin || !p.connecting() && p.openBatch(bytes, batchBytes) != nil) {
 			break
 		}
 		t.sticky, t.stickyBytes = (t.sticky+1)%len(t.partitions), 0
 	}
 	t.stickyBytes += bytes
 	return t.partitions[t.sticky]
+}
+
+// failing is false again once the queue is empty, so that a single record finds out whether the partition has recovered.
+func (p *partition) failing() bool {
+	return p.leader == "" || p.backoff || p.lastErr != nil && len(p.queue) > 0
+}
+
+func (p *partition) connecting() bool { return p.inFlight > 0 && !p.conn.established.Load() }
+
+// markSlow finds the partitions whose leader is silent or far behind, long before a request to it fails. It compares
+// them with the fastest one, because a narrow link delays them all.
+func (t *topicState) markSlow(now time.Time) {
+	shortest := time.Duration(math.MaxInt64)
+	for _, p := range t.partitions {
+		if !p.failing() {
+			shortest = min(shortest, p.waited(now))
+		}
+	}
+	for _, p := range t.partitions {
+		p.slow = (p.waited(now)-slowPartitionMargin)/2 > shortest
+	}
+}
+
+// waited returns for how long the oldest batch has been due.
+func (p *partition) waited(now time.Time) time.Duration {
+	if len(p.queue) == 0 {
+		return 0
+	}
+	return max(now.Sub(p.queue[0].created)-p.producer.linger.duration, 0)
 }

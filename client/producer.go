@@ -75,7 +75,6 @@ type Producer struct {
 	config  ProducerConfig
 	codec   record.Codec
 	serial  int64 // names it in the log
-	id      int64
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	conns   *pool
@@ -85,7 +84,9 @@ type Producer struct {
 	waiters *sync.Pool // not shared, because a channel must stay in its testing/synctest bubble
 
 	mu       sync.Mutex
-	epoch    int16 // that new partitions start with; negative once exhausted
+	id       int64
+	epoch    int16 // that new partitions start with; negative if they need a new ID
+	renewing bool  // a new ID has been requested
 	view     *snapshot
 	topics   map[[16]byte]*topicState
 	byName   map[string]*topicState // caches the view's table, which has a lock
@@ -131,6 +132,7 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	p.drained, p.stopped, p.ended = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	p.deliverable, p.waiters = newSignal(), &sync.Pool{New: newWaiter}
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
+	p.admitting, p.endAdmission = context.WithCancel(context.Background())
 	p.openLedger()
 	p.conns = newPool(p.ctx, c, c.metadata.onPush)
 	if config.Acks == AcksNone {
@@ -143,12 +145,6 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	p.running.Go(p.maintain)
 	go p.deliver(new(delivery))
 	return p, nil
-}
-
-func (c *Client) newProducerID(ctx context.Context) (int64, error) {
-	var response wire.Producer
-	err := c.callAny(ctx, wire.KindInitProducer, &wire.InitProducer{}, &response)
-	return response.ID, err
 }
 
 // noResult goes with the error of a record that has no partition.
@@ -304,13 +300,20 @@ func (p *Producer) admit(ctx context.Context, topic string, bytes int) (*topicSt
 		if t := p.topicState(topic); t != nil {
 			return t, nil
 		}
-		p.mu.Unlock()
-		err := p.client.ensureTopic(ctx, strings.Clone(topic), p.config.AutoCreateTopics) // the copy keeps the record off the heap
-		p.mu.Lock()
-		if err != nil {
+		if err := p.awaitTopic(ctx, strings.Clone(topic)); err != nil { // the copy keeps the record off the heap
 			return nil, err
 		}
 	}
+}
+
+// awaitTopic loads a topic, unless the producer closes first. It releases the lock while it waits.
+func (p *Producer) awaitTopic(ctx context.Context, topic string) error {
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(p.admitting, func() { cancel(ErrClosed) })()
+	return p.client.ensureTopic(ctx, topic, p.config.AutoCreateTopics)
 }
 
 func (p *Producer) topicState(name string) *topicState {
@@ -335,8 +338,16 @@ func (p *Producer) topicState(name string) *topicState {
 }
 
 func (p *Producer) syncMetadata() {
-	if view := p.client.metadata.current.Load(); view.revision != p.view.revision {
-		p.view, p.last = view, nil
+	known, view := p.view, p.client.metadata.current.Load()
+	if view == known {
+		return
+	}
+	p.view = view
+	if view.cluster != known.cluster {
+		p.retireID()
+	}
+	if view.revision != known.revision {
+		p.last = nil
 		clear(p.byName)
 		for _, t := range p.topics {
 			p.syncTopic(t)
@@ -346,6 +357,9 @@ func (p *Producer) syncMetadata() {
 
 func (p *Producer) syncTopic(t *topicState) {
 	current := p.view.topicByID(t.ID)
+	if current == nil && !t.deleted {
+		p.retireID()
+	}
 	t.Topic, t.deleted = cmp.Or(current, t.Topic), current == nil
 	for n := len(t.partitions); n < len(t.Leaders); n++ {
 		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id, epoch: p.epoch})

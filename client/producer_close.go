@@ -22,6 +22,9 @@ type closeState struct {
 	closeErr  error
 	concluded bool // the first Close has noted its result
 	abandoned int  // records that failed because the producer stopped
+
+	admitting    context.Context // ends when closed is set
+	endAdmission context.CancelFunc
 }
 
 // Close flushes the producer and releases it. An open transaction is aborted. The error says whether records were given
@@ -92,7 +95,7 @@ func (p *Producer) stopAdmitting() (first bool) {
 	}
 	p.closed = true
 	p.discardOnClose()
-	p.freeSpace(nil) // wakes the callers that wait for space
+	p.endAdmission()
 	p.release()
 	p.checkDrained()
 	return true

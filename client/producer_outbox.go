@@ -22,30 +22,32 @@ type batch struct {
 }
 
 type batchState struct {
-	partition *partition
-	serial    uint64
-	bytes     int // counted in the buffer
-	created   time.Time
-	sequenced bool // it has sequence numbers and takes no more records
-	aged      bool // it takes no more records, because they would expire with its first one
-	callsBack bool // it has callbacks of the application
-	unwatched bool // it has records whose failure neither a callback nor a waiter gets
-	done      bool
-	err       error
-	request   wire.Produce
-	response  wire.Produced
+	partition   *partition
+	serial      uint64
+	bytes       int // counted in the buffer
+	created     time.Time
+	sequenced   bool // it has sequence numbers and takes no more records
+	aged        bool // it takes no more records, because they would expire with its first one
+	callsBack   bool // it has callbacks of the application
+	unwatched   bool // it has records whose failure neither a callback nor a waiter gets
+	maybeStored bool // an attempt has ended without saying whether the broker appended it
+	filler      bool // it stands in for an expired batch, and has no recipients; see expire
+	done        bool
+	err         error
+	request     wire.Produce
+	response    wire.Produced
 }
 
 var batches sync.Pool
 
 // outbox accounts for a producer's batches. It is guarded by Producer.mu.
 type outbox struct {
-	buffered    int           // bytes
-	freed       chan struct{} // closed when buffered falls; nil if nobody waits
-	created     uint64        // batches
-	settled     uint64        // batches that have a result
-	delivered   uint64        // batches whose callbacks have returned
-	finished    []*batch      // waiting for their callbacks
+	buffered    int      // bytes
+	blocked     []signal // of the calls that wait for space, oldest first
+	created     uint64   // batches
+	settled     uint64   // batches that have a result
+	delivered   uint64   // batches whose callbacks have returned
+	finished    []*batch // waiting for their callbacks
 	deliverable signal
 	flushes     []*flush
 	unreported  error // first failure of a record without a callback, or panic of a callback
@@ -60,16 +62,21 @@ type flush struct {
 }
 
 func (p *Producer) newBatch(part *partition) *batch {
+	p.created++
+	b := p.emptyBatch(batchState{partition: part, serial: p.created, created: time.Now()})
+	p.txn.used = true
+	part.queue = append(part.queue, b)
+	return b
+}
+
+func (p *Producer) emptyBatch(state batchState) *batch {
 	b, ok := batches.Get().(*batch)
 	if !ok {
 		b = new(batch)
 		b.respond = b.onResponse
 	}
-	p.created++
-	b.batchState = batchState{partition: part, serial: p.created, created: time.Now()}
+	b.batchState = state
 	b.builder.Reset(record.BuilderOptions{Codec: p.codec, Transactional: p.txn.coordinator != nil})
-	p.txn.used = true
-	part.queue = append(part.queue, b)
 	return b
 }
 
@@ -86,38 +93,59 @@ func (b *batch) expired(now time.Time) bool {
 	return now.Sub(b.created) > b.partition.producer.config.DeliveryTimeout
 }
 
-// awaitSpace releases the lock while it waits.
+// awaitSpace admits callers in their order of arrival, so that small records cannot starve a large one. It releases the
+// lock while it waits.
 func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
-	var expired <-chan time.Time
-	for err == nil && !p.closed && p.buffered+bytes > p.config.BufferBytes {
+	if p.closed {
+		return ErrClosed
+	}
+	if bytes == 0 || len(p.blocked) == 0 && p.buffered+bytes <= p.config.BufferBytes {
+		return nil
+	}
+	p.release()
+	switch inCallback := p.runner.isCaller(); {
+	case inCallback && p.buffered+bytes-p.config.BufferBytes <= p.config.BufferBytes:
+		return nil
+	case inCallback || p.config.MaxBlock < 0:
+		return ErrBufferFull
+	}
+	turn, expired := newSignal(), time.After(p.config.MaxBlock)
+	p.blocked = append(p.blocked, turn)
+	for err == nil && (p.blocked[0] != turn || p.buffered+bytes > p.config.BufferBytes) {
 		p.release()
-		if expired == nil && p.runner.isCaller() {
-			if excess := p.buffered + bytes - p.config.BufferBytes; excess > p.config.BufferBytes {
-				return ErrBufferFull
-			}
-			return nil
-		}
-		if expired == nil {
-			expired = time.After(p.config.MaxBlock)
-		}
-		if p.freed == nil {
-			p.freed = make(chan struct{})
-		}
-		freed := p.freed
 		p.mu.Unlock()
 		select {
-		case <-freed:
+		case <-turn:
 		case <-expired:
 			err = ErrBufferFull
 		case <-ctx.Done():
 			err = context.Cause(ctx)
+		case <-p.admitting.Done():
+			err = ErrClosed
 		}
 		p.mu.Lock()
 	}
+	p.unblock(turn)
 	if p.closed {
 		return ErrClosed
 	}
 	return err
+}
+
+// unblock removes a call from those that wait for space.
+func (o *outbox) unblock(turn signal) {
+	if i := slices.Index(o.blocked, turn); i > 0 {
+		o.blocked = slices.Delete(o.blocked, i, i+1)
+		return
+	}
+	o.blocked = o.blocked[1:]
+	o.wakeBlocked()
+}
+
+func (o *outbox) wakeBlocked() {
+	if len(o.blocked) > 0 {
+		o.blocked[0].notify()
+	}
 }
 
 // Flush waits until all records buffered before the call have completed and their callbacks have returned.
@@ -178,10 +206,7 @@ func (o *outbox) freeSpace(finished []*batch) {
 	for _, b := range finished {
 		o.buffered -= b.bytes
 	}
-	if o.freed != nil {
-		close(o.freed)
-		o.freed = nil
-	}
+	o.wakeBlocked()
 }
 
 func (b *batch) result(index int) Result {

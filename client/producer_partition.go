@@ -36,10 +36,11 @@ type partition struct {
 	retryAt    time.Time
 	delay      backoff
 	lastErr    error
-	overloaded int // consecutive expiries of batches that were still being uploaded
+	slow       bool // records without a key avoid it
+	overloaded int  // consecutive expiries of batches that were still being uploaded
 
 	producerID int64
-	epoch      int16 // negative once exhausted
+	epoch      int16 // negative while it needs a new ID
 	sequence   int32
 }
 
@@ -101,8 +102,7 @@ func (p *partition) transmit(b *batch) (err error) {
 		if acks != AcksNone { // one lost batch would make the broker reject all later ones
 			b.builder.SetProducer(p.producerID, p.epoch, p.sequence)
 		}
-		b.request = wire.Produce{Partition: p.id, Acks: acksCodes[acks], TransactionalID: p.producer.config.TransactionalID}
-		if b.request.Batch, err = b.builder.Build(); err != nil {
+		if err := b.build(); err != nil {
 			return err
 		}
 		if size := len(b.request.Batch); size > int(p.topic.BatchBytesMax) {
@@ -118,6 +118,17 @@ func (p *partition) transmit(b *batch) (err error) {
 		return nil
 	}
 	_, err = p.conn.enqueue(wire.KindProduce, &b.request, b.respond)
+	return err
+}
+
+// build encodes the request. It leaves out the codec if only that makes the batch too large.
+func (b *batch) build() (err error) {
+	p, config := b.partition, &b.partition.producer.config
+	b.request = wire.Produce{Partition: p.id, Acks: acksCodes[config.Acks], TransactionalID: config.TransactionalID}
+	b.request.Batch, err = b.builder.Build()
+	if limit := int(p.topic.BatchBytesMax); len(b.request.Batch) > limit && b.builder.PlainBytes() <= limit {
+		b.request.Batch = b.builder.BuildUncompressed()
+	}
 	return err
 }
 
@@ -149,7 +160,16 @@ func (b *batch) endAttemptWith(err error) {
 	if errors.Is(err, wire.CodeDuplicateSequence) {
 		b.response.BaseOffset, err = -1, nil
 	}
+	if err != nil && p.producer.config.Acks != AcksNone && p.conn.established.Load() && !rejectedBeforeAppend(err) {
+		b.maybeStored = true
+	}
 	p.settle(b, err)
+}
+
+// rejectedBeforeAppend reports whether an attempt has left the log unchanged. Most retriable errors can follow an append.
+func rejectedBeforeAppend(err error) bool {
+	_, responded := errors.AsType[*Error](err)
+	return responded && !retriable(err) || errors.Is(err, wire.CodeUnknownTopicID) || errors.Is(err, errNoProduceMany)
 }
 
 // settle applies the outcome of one attempt.
@@ -158,7 +178,7 @@ func (p *partition) settle(b *batch, err error) {
 	switch {
 	case err == nil:
 		b.done, p.lastErr, p.delay, p.overloaded = true, nil, backoff{}, 0
-	case retriable(err):
+	case retriable(err) || errors.Is(err, ErrCorrupt): // the batch was corrupted on its way
 		p.backOff(err)
 		if p.lastErr == nil || !errors.Is(err, errAbandoned) { // that would hide the cause, such as a rejected password
 			p.lastErr = err
@@ -172,6 +192,12 @@ func (p *partition) settle(b *batch, err error) {
 		p.backOff(err)
 		p.lastErr = err
 		p.bumpEpoch()
+	case errors.Is(err, wire.CodeOutOfOrderSequence):
+		p.fail(b, fmt.Errorf("%w: the log lacks an earlier record of the transaction, so it has to be aborted: %w", ErrTransactionState, err))
+	case errors.Is(err, ErrTooLarge) && len(b.callbacks) > 1 && !b.maybeStored:
+		if err := p.splitOldest(); err != nil {
+			p.fail(b, err)
+		}
 	default:
 		p.fail(b, err)
 	}
@@ -187,7 +213,11 @@ func (p *partition) backOff(err error) {
 	p.backoff, p.retryAt = true, now.Add(p.delay.next(p.producer.view, now, err)-retryBackoff*6/5)
 }
 
+// fail gives a batch its error. One that promises that the records are not stored does not hold for earlier attempts.
 func (p *partition) fail(b *batch, err error) {
+	if b.maybeStored && (errors.Is(err, ErrTooLarge) || errors.Is(err, ErrUnknownTopic) || errors.Is(err, ErrInvalidRecord)) {
+		err = fmt.Errorf("%w: an earlier attempt may have stored the record, and the retry failed: %s", ErrUnavailable, err.Error())
+	}
 	if !b.done {
 		b.done, b.err = true, &PartitionError{TopicPartition{p.topic.Name, p.id.Number}, err}
 		p.producer.txn.failed = cmp.Or(p.producer.txn.failed, b.err)
@@ -199,7 +229,8 @@ func (p *partition) bumpEpoch() {
 	p.epoch++
 	p.sequence, p.pipelined = 0, false
 	for _, b := range p.queue {
-		b.sequenced = b.done
+		b.done = b.done || b.filler
+		b.sequenced, b.maybeStored = b.done, false
 	}
 }
 
@@ -210,7 +241,7 @@ func (p *partition) popDone() {
 		n++
 	}
 	if n > 0 {
-		p.producer.finish(p.queue[:n])
+		p.producer.finish(p.queue[min(p.fillers(), n):n])
 		p.queue, p.sent = slices.Delete(p.queue, 0, n), max(p.sent-n, 0)
 	}
 }

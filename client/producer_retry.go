@@ -1,9 +1,10 @@
 package client
 
 import (
-	"context"
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -38,9 +39,7 @@ func (p *Producer) maintain() {
 				p.running.Go(func() { p.client.log.warn("records are still being retried", "topic", stalled.Topic, "error", stalled) })
 			}
 		case now := <-ticker.C:
-			if exhausted := p.tick(now); exhausted != nil {
-				p.renewID(exhausted)
-			}
+			p.tick(now)
 		case <-p.ctx.Done():
 			p.abort()
 			return
@@ -62,8 +61,7 @@ func (p *Producer) stalled(now time.Time) *PartitionError {
 	return nil
 }
 
-// tick returns a partition that has used up its producer epochs, if there is one.
-func (p *Producer) tick(now time.Time) (exhausted *partition) {
+func (p *Producer) tick(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.runner.active.Load() { // a callback may hang
@@ -74,30 +72,24 @@ func (p *Producer) tick(now time.Time) (exhausted *partition) {
 		queued := 0
 		for _, part := range t.partitions {
 			part.tick(now, t.deleted)
-			if queued += len(part.queue); part.epoch < 0 {
-				exhausted = part
+			queued += len(part.queue)
+			if part.epoch < 0 && len(part.queue) > 0 && !p.renewing {
+				p.renewing = true
+				p.running.Go(p.renewID)
 			}
 		}
+		t.markSlow(now)
 		if t.deleted && queued == 0 {
 			p.forget(t)
 		}
 	}
-	return exhausted
 }
 
-// forget drops the state of a topic that has left the metadata. The topic may return, for example with an ACL, and
-// its brokers would then discard batches as duplicates if they repeated an epoch and a sequence number.
+// forget drops the state of a topic that has left the metadata. A transactional producer keeps its ID, so it needs the
+// sequence numbers until the next transaction, in case the topic returns.
 func (p *Producer) forget(t *topicState) {
-	for _, part := range t.partitions {
-		switch {
-		case p.txn.coordinator != nil && part.sequence != 0:
-			return // until the next transaction, which has a new epoch
-		case p.txn.coordinator != nil:
-		case part.producerID != p.id || part.epoch < 0: // it has used every epoch of p.id
-			p.epoch = -1
-		case p.epoch >= 0 && part.epoch >= p.epoch:
-			p.epoch = part.epoch + 1
-		}
+	if p.txn.coordinator != nil && slices.ContainsFunc(t.partitions, func(part *partition) bool { return part.sequence != 0 }) {
+		return
 	}
 	delete(p.topics, t.ID)
 	delete(p.byName, t.Name)
@@ -111,7 +103,7 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	}
 	newest, config := p.queue[len(p.queue)-1], &p.producer.config
 	newest.aged = now.Sub(newest.created) > p.producer.linger.duration+config.DeliveryTimeout/batchAgeShare
-	expired := p.queue[0].expired(now)
+	expired := p.queue[p.fillers()].expired(now)
 	switch {
 	case p.inFlight > 0 && expired && p.conn.uploading(now):
 		p.overloaded++
@@ -132,8 +124,11 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	}
 }
 
-// expire fails the batches past their deadline, and all that were sent after them: those may be in the
-// log, so they cannot be renumbered.
+// expire fails the batches past their deadline. REQUIRES: nothing is in flight.
+//
+// A younger batch that may be in the log cannot be renumbered, and its retry is only accepted after its predecessors.
+// Copies of those therefore stay in the queue as fillers, for as long as such a batch does. Otherwise the sequence
+// numbers start over. A transaction needs neither, because it has failed and its abort bumps the epoch.
 func (p *partition) expire(now time.Time) {
 	err := ErrTimeout
 	if p.lastErr != nil {
@@ -141,18 +136,37 @@ func (p *partition) expire(now time.Time) {
 	}
 	// On a link that is overloaded for long, each batch would be sent just before its deadline, and none would arrive in
 	// time. The batches that are closest to it make way.
+	overloaded := p.overloaded > 0
 	if p.overloaded > 1 {
 		now, p.overloaded = now.Add(p.producer.config.DeliveryTimeout/2), 0
 	}
+	renumbers := p.queue[0].sequenced && p.producer.txn.coordinator == nil
+	fills := renumbers && !overloaded && slices.ContainsFunc(p.queue, func(b *batch) bool { return b.maybeStored && !b.done && !b.expired(now) })
+	var fillers []*batch
 	for _, b := range p.queue {
-		if b.sequenced || b.expired(now) {
+		if b.expired(now) || overloaded && b.maybeStored {
+			if fills && !b.done {
+				fillers = append(fillers, b.newFiller())
+			}
 			p.fail(b, err)
 		}
 	}
-	if p.queue[0].sequenced && p.producer.txn.coordinator == nil { // the abort bumps a transactional one
+	if renumbers && !fills {
 		p.bumpEpoch()
 	}
 	p.popDone()
+	p.queue = slices.Insert(p.queue, 0, fillers...)
+}
+
+func (b *batch) newFiller() *batch {
+	filler := b.partition.producer.emptyBatch(batchState{partition: b.partition, created: b.created, sequenced: true, filler: true, request: b.request})
+	filler.request.Batch = bytes.Clone(b.request.Batch)
+	return filler
+}
+
+// fillers returns their number. They are at the front of the queue, and another batch follows them.
+func (p *partition) fillers() int {
+	return slices.IndexFunc(p.queue, func(b *batch) bool { return !b.filler })
 }
 
 func (p *partition) failAll(err error) {
@@ -160,14 +174,4 @@ func (p *partition) failAll(err error) {
 		p.fail(b, err)
 	}
 	p.popDone()
-}
-
-func (p *Producer) renewID(part *partition) {
-	ctx, cancel := context.WithTimeout(p.ctx, time.Second)
-	defer cancel()
-	if id, err := p.client.newProducerID(ctx); err == nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		part.producerID, part.epoch = id, 0
-	}
 }

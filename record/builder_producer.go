@@ -6,3 +6,9 @@ func (b *Builder) SetProducer(id int64, epoch int16, baseSequence int32) {
 	o := &b.options
 	o.Idempotent, o.ProducerID, o.ProducerEpoch, o.BaseSequence = true, id, epoch, baseSequence
 }
+
+// BuildUncompressed is Build without the codec, for records that it would only make larger.
+func (b *Builder) BuildUncompressed() Batch {
+	b.writeHeader(b.plain, CodecNone)
+	return b.plain
+}

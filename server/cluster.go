@@ -257,14 +257,14 @@ func (s *Server) settleInCluster(ctx context.Context) error {
 
 // skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another
 // broker's log already has. The number is random because the lost history may have skipped too, which also makes it
-// a meta.Restart. A new cluster skips too, and so does a standalone broker that has lost its metadata: they may adopt
-// the logs of other metadata.
+// a meta.Restart. New metadata skips too: it may adopt the logs of other metadata, and get the producers of the cluster
+// that it replaces.
 func (s *Server) skipProducerIDs(ctx context.Context) error {
 	image, skip := s.controller.Image(), meta.SkipProducerIDs{Count: 1<<24 + rand.Uint32N(1<<31)}
 	switch {
 	case s.cluster != nil && (!s.found.empty || image.NextProducerID() == 0):
 		return s.cluster.Insist(ctx, skip)
-	case s.cluster == nil && (!s.found.empty || s.disks.diskLost() || s.found.keptFrom != ""):
+	case s.cluster == nil:
 		_, err := s.controller.Propose(ctx, skip)
 		return err
 	}

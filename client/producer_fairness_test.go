@@ -1,0 +1,61 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLargeRecordIsNotStarved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNetwork{bytesPerSecond: 100_000}
+		p := n.producer(n.connect(t, Config{}), ProducerConfig{BufferBytes: 20_000, BatchBytes: 2000, MaxBlock: 2 * time.Second})
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		for range 3 {
+			go func() {
+				for ctx.Err() == nil {
+					_ = p.ProduceAsync(ctx, Record{Topic: "t", Value: make([]byte, 500)}, nil)
+				}
+			}()
+		}
+		<-time.After(time.Second)
+		n.check(p.ProduceAsync(ctx, Record{Topic: "t", Value: make([]byte, 18_000)}, nil))
+	})
+}
+
+// Each kind of failure lasts for several delivery timeouts, after which the partition has to be used again.
+func TestKeylessRecordsAvoidDeadLeader(t *testing.T) {
+	for _, failure := range []string{"silent", "refuses"} {
+		t.Run(failure, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := &fakeNetwork{shared: true}
+				p := n.producer(n.connect(t, Config{}), ProducerConfig{DeliveryTimeout: 2 * time.Second})
+				const count = 1000
+				countInFirstPartition := func() (records int) {
+					for range count {
+						n.check(p.ProduceAsync(t.Context(), Record{Topic: "t", Value: make([]byte, 6000)}, func(result Result, _ error) {
+							if result.Partition == 0 {
+								records++
+							}
+						}))
+						<-time.After(10 * time.Millisecond)
+					}
+					n.check(p.Flush(t.Context()))
+					return records
+				}
+				n.cutDown.Store(failure == "silent")
+				n.refuses.Store(failure == "refuses")
+				if records := countInFirstPartition(); records > count/25 {
+					t.Errorf("%d of %d records went to the dead leader", records, count)
+				}
+				n.cutDown.Store(false)
+				n.refuses.Store(false)
+				if records := countInFirstPartition(); records < count/8 {
+					t.Errorf("%d of %d records went to the leader after it had recovered", records, count)
+				}
+			})
+		})
+	}
+}
