@@ -24,7 +24,7 @@ var clusterConfigs = []*ConfigKey{
 	{Name: KeepSecurityConfig, Type: ConfigBoolean, Default: "true", decider: DecidedByEachNode,
 		Documentation: "Whether the node starts to record which of SASL, TLS, client certificates and ACLs it has. From then on it does not start if it lacks one, even with false. An explicit true also holds the other nodes to its record."},
 	{Name: RemoveSecurityConfig, Type: ConfigList, Default: "", decider: DecidedByEachNode,
-		Documentation: "Approves turning off recorded security: any of sasl, tls and certificates, each with a number, as in sasl:1. A node that needs this prints the value. A number expires when the protection is on again. The number for sasl also covers ACLs. Implies ringlog.keep.security=true."},
+		Documentation: "Approves turning off recorded security: any of sasl, tls and certificates, each with a number, as in sasl:1. A node that needs this prints the value. An approval stops working once you turn the protection on again, so the next one needs a higher number. An approval for sasl also covers ACLs. Implies ringlog.keep.security=true."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true", decider: DecidedByController,
 		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
 	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1), decider: DecidedByController,

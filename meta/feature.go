@@ -124,13 +124,13 @@ var featureTable = [featureCount]struct {
 	FeatureKeyStores:       {"key-stores", 5, whenFinalized, "A listener's key store can get a new path or password without a restart"},
 	FeatureIgnoredSettings: {"ignored-settings", 5, onDemand, "Dynamic changes of Kafka's login, metrics and TLS provider settings are accepted without effect"},
 
-	FeatureQueueDefaults:   {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
-	FeatureDeadJobs:        {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
+	FeatureQueueDefaults:   {"queue-defaults", 6, whenFinalized, "A queue that Ringlog's own client creates starts at the oldest record, reads only committed records and delays retries"},
+	FeatureDeadJobs:        {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps the jobs that have failed for good, so that you can run them again"},
 	FeatureKeptRetention:   {"kept-retention", 6, whenFinalized, "A broker that starts without its configuration file keeps its last retention"},
-	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "Nodes record their security without ringlog.keep.security, and also their authorizer"},
-	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "A mirror keeps a group's offset that was reset to 0 in the copy"},
+	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "A node remembers that it had TLS, SASL or ACLs and does not start without them, even if ringlog.keep.security is unset"},
+	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "If you reset a group's offset to 0 in the receiving cluster, a mirror does not overwrite that offset"},
 	FeatureFrontendCalls:   {"frontend-calls", 6, whenFinalized, "Custom frontends forward writes to several topics in one request"},
-	FeatureDiskLatency:     {"disk-latency", 6, whenFinalized, "A leader hands over all partitions of a slow disk, however few records they get"},
+	FeatureDiskLatency:     {"disk-latency", 6, whenFinalized, "A broker gives up the leadership of all partitions on a slow disk, even of those that get few records"},
 }
 
 // Features returns all features in the order of their levels.

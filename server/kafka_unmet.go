@@ -28,7 +28,7 @@ var unmetSettings = []unmetSetting{
 		remedy:      "remove the setting and run: ringlog config set broker ID 'cordoned.log.dirs=*'"},
 	{names: "logs.dir", condition: "with the default data directory",
 		applies:     func(r *resolved, _ string) bool { return r.DataDir == "./data" },
-		consequence: "records go to the default data directory, because Bitnami's chart uses this setting only for log messages", remedy: "set log.dirs"},
+		consequence: "records go to the default data directory, because this setting does not say where to store them", remedy: "set log.dirs"},
 	{names: "zookeeper.connect", condition: "without peers",
 		applies:     func(r *resolved, _ string) bool { return r.peering == nil },
 		consequence: "the broker runs alone: it joins no cluster, and has none of the topics, users and ACLs in ZooKeeper",

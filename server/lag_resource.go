@@ -17,7 +17,7 @@ import (
 type lagShape struct {
 	Groups  []judgedGroup         `json:"groups" about:"groups coordinated by this broker (with cluster=true, by any broker), sorted by id, as of the last sample"`
 	LeftOut int                   `json:"left_out,omitempty" about:"group partitions not monitored because the limit was reached"`
-	Missing []clusterview.Missing `json:"missing_brokers,omitempty" about:"with cluster=true, the brokers that did not report: their groups, and the partitions that they lead, may be absent"`
+	Missing []clusterview.Missing `json:"missing_brokers,omitempty" about:"with cluster=true, the brokers that did not report, whose groups and partitions the response can therefore lack"`
 	Next    string                `json:"next,omitempty" about:"cursor for the next page: pass it as after="`
 }
 

@@ -32,7 +32,7 @@ type Verdict struct {
 	Kind     health.Kind     `json:"kind" about:"stable name of the verdict; see docs/operating/troubleshooting.md"`
 	Text     string          `json:"text" about:"the verdict in a few words"`
 	Severity health.Severity `json:"severity" about:"critical, warning, good or neutral"`
-	Summary  string          `json:"summary,omitempty" about:"what is the matter, as a predicate of the group"`
+	Summary  string          `json:"summary,omitempty" about:"the problem in words, as a phrase that follows the group's name"`
 	Remedy   string          `json:"remedy,omitempty" about:"what to do"`
 }
 

@@ -92,12 +92,12 @@ type Duplicates struct {
 	CommitPrice
 	PerRestart     float64     `json:"records_per_restart" about:"worst-case records reprocessed when a member fails"`
 	RestartsPerDay float64     `json:"restarts_per_day" about:"member failures per day, extrapolated from the last hour"`
-	Shorter        CommitPrice `json:"shorter" about:"the same with a fifth of the interval"`
+	Shorter        CommitPrice `json:"shorter" about:"estimates of these figures if the members committed five times as often"`
 }
 
 // CommitPrice is what an interval between commits costs, both ways.
 type CommitPrice struct {
-	CommitInterval   float64 `json:"commit_interval_seconds" about:"measured interval between a member's commits"`
+	CommitInterval   float64 `json:"commit_interval_seconds" about:"interval between a member's commits"`
 	CommitsPerSecond float64 `json:"commits_per_second" about:"commits of all members"`
 	PerSecond        float64 `json:"records_per_second" about:"records read twice"`
 }

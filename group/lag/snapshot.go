@@ -40,7 +40,7 @@ type TopicStanding struct {
 	Lag         *int64     `json:"lag" about:"lag summed over partitions with a committed offset; null if there are none"`
 	LagMax      *int64     `json:"lag_max" about:"largest lag of any partition"`
 	Uncommitted int64      `json:"uncommitted" about:"records in partitions without a committed offset; excluded from lag, since auto.offset.reset decides whether they are read"`
-	Seconds     *float64   `json:"lag_seconds" about:"age of the oldest uncommitted record, by its timestamp"`
+	Seconds     *float64   `json:"lag_seconds" about:"age of the oldest record that counts as lag, by its timestamp"`
 	Change      *float64   `json:"change_per_second" about:"growth rate of the lag"`
 	Share       *float64   `json:"retention_consumed" about:"share of retention that is used up in the worst partition"`
 	LossAt      *time.Time `json:"loss_at" about:"projected time at which retention deletes unread records; null means never"`

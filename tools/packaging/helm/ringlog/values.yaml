@@ -89,7 +89,7 @@ superUsers: []
 # With false, pods still enforce an existing record, and do not get removeSecurity.
 keepSecurity: true
 # Approves turning off sasl, tls or certificates (tls.requireClientCertificate) for existing data, as in {sasl: 1}.
-# A number expires when that protection is on again, so use a higher one each time.
+# An approval stops working once you turn that protection on again, so use a higher number each time.
 removeSecurity: {}
 
 # A second listener, with a Service for each broker.
