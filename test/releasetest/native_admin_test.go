@@ -11,7 +11,7 @@ import (
 
 func TestOlderBrokerRejectsAdministrationAndKeepsTheConnection(t *testing.T) {
 	t.Parallel()
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstAtLevel5), Flags: []string{"--set", "offsets.topic.num.partitions=1"}})
+	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstAtLevel6), Flags: []string{"--set", "offsets.topic.num.partitions=1"}})
 	ctx := t.Context()
 	c, err := client.Dial(ctx, client.Config{Brokers: []string{address}, RetryTimeout: 2 * time.Minute, BrokerTimeout: 2 * time.Minute})
 	must(t, err)
