@@ -22,6 +22,7 @@ type Options struct {
 	Configs    map[string]string // the broker's configurations, by Kafka's names
 	Host       string            // where clients reach it; "" is 127.0.0.1
 	Port       int32             // 0 is 9092
+	Native     string            // the address of its native listener, if it has one
 	// OfflineRetryInterval is that of broker.Options.
 	OfflineRetryInterval time.Duration
 	Logger               *slog.Logger // nil is that of broker.Options
@@ -63,7 +64,7 @@ func Start(t testing.TB, store engine.API, o Options) (b *broker.Broker, stop fu
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := o.Controller.Propose(ctx, meta.StartBroker{ID: NodeID, Host: o.Host, Port: o.Port,
+	if _, err := o.Controller.Propose(ctx, meta.StartBroker{ID: NodeID, Host: o.Host, Port: o.Port, Native: o.Native,
 		LogsEpochMax: recovered.EpochMax, Unmade: recovered.Unmade}); err != nil {
 		t.Fatal(err)
 	}
