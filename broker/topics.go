@@ -27,6 +27,8 @@ type TopicSpec struct {
 	Configs           map[string]string
 	// OnDemand: nobody asked for it but by using it; a name that was misspelt, often.
 	OnDemand bool
+	// Token, unless it is zero, lets AwaitOwnTopic recognize the topic.
+	Token [16]byte
 	// Admit, if not nil, is called with the resolved number of partitions once the topic is known to be valid, and can
 	// still reject it. A request that only validates does not call it. Requests with Admit for the same name run one
 	// after another, so those that find the topic created do not call it either.
@@ -199,7 +201,9 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 			return topic, fmt.Errorf("%w: %d; it has to be larger than 0, or -1 for the broker's default", meta.ErrInvalidReplicationFactor, topic.ReplicationFactor)
 		}
 	}
-	return topic, topic.Draw(rand.Reader, int(partitions))
+	err := topic.Draw(rand.Reader, int(partitions))
+	topic.ID = spec.mark(topic.ID)
+	return topic, err
 }
 
 // wouldBe is the topic that a validated request would create.

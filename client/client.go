@@ -101,7 +101,8 @@ type Client struct {
 	closed    chan struct{} // closed when the first Close returns
 }
 
-// Dial connects to a cluster. It tries each of config.Brokers once and fails if none responds.
+// Dial connects to a cluster. It tries config.Brokers in order, passes one that is silent for a second, and fails if
+// none responds.
 func Dial(ctx context.Context, config Config) (*Client, error) {
 	if len(config.Brokers) == 0 || len(config.ClientID) > clientIDBytesMax || min(config.RetryTimeout, config.BrokerTimeout) < 0 {
 		return nil, fmt.Errorf("%w: Config needs a broker, no negative timeout and a ClientID of at most %d bytes", ErrInvalidRequest, clientIDBytesMax)
@@ -121,8 +122,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)
 	c.metadata.init(c.conns, config.Brokers)
-	var err error
-	rejected := false
+	var err, rejected error
 	for _, address := range config.Brokers {
 		if err = c.metadata.refreshFrom(ctx, address); err == nil {
 			c.running.Go(func() { c.metadata.run(c.ctx) })
@@ -132,13 +132,15 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 			}
 			return c, nil
 		}
-		rejected = rejected || errors.Is(err, ErrAuthentication)
+		switch { // on later connections these are retried, as credentials may be rotating
+		case errors.Is(err, errLoginRequired):
+			rejected = errLoginRequired
+		case errors.Is(err, ErrAuthentication):
+			rejected = ErrAuthentication
+		}
 	}
 	c.Close()
-	if rejected { // on later connections it is retried, as credentials may be rotating
-		err = ErrAuthentication
-	}
-	return nil, err
+	return nil, cmp.Or(rejected, err)
 }
 
 // retry calls attempt until it succeeds, fails permanently, or the time is up.
@@ -167,7 +169,7 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 // callAny sends a request that any broker can serve.
 func (c *Client) callAny(ctx context.Context, kind wire.Kind, request, response wire.Message) error {
 	return c.retry(ctx, func(ctx context.Context) error {
-		return c.conns.call(ctx, c.metadata.source(), kind, request, response)
+		return c.metadata.callAny(ctx, c.conns, kind, request, response)
 	})
 }
 

@@ -44,6 +44,7 @@ type conn struct {
 	established atomic.Bool               // the handshake has completed
 	reports     atomic.Bool               // the broker sends progress reports
 	heard       atomic.Bool               // bytes have moved since the monitor's last check
+	reads       atomic.Uint64             // that returned bytes
 	pingQueued  atomic.Bool               // out has a Ping
 	uploaded    atomic.Pointer[time.Time] // when a slow upload last moved
 	mutedUntil  atomic.Pointer[time.Time] // by a quota
@@ -217,6 +218,9 @@ func (c *conn) serve() (err error) {
 	c.established.Store(true)
 	c.pool.gates.connected(c.address)
 	c.pool.running.Go(c.writeLoop)
+	if c.pool.config.SASL != nil {
+		go c.renewSessions() // Close does not wait for a mechanism that ignores its context
+	}
 	reader := bufio.NewReaderSize(c.socket, readBufferBytes)
 	for err == nil {
 		f := frames.Get().(*frame)
@@ -243,7 +247,14 @@ func (c *conn) handshake() error {
 	if err := f.err(); err != nil {
 		return err
 	}
-	return codec.Decode(f.body, new(wire.Welcome))
+	var welcome wire.Welcome
+	if err := codec.Decode(f.body, &welcome); err != nil {
+		return err
+	}
+	if len(welcome.Mechanisms) > 0 && c.pool.config.SASL == nil {
+		return errLoginRequired
+	}
+	return nil
 }
 
 func (c *conn) dispatch(f *frame) error {

@@ -105,6 +105,7 @@ func (s *watchedSocket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	if n > 0 {
 		s.owner.heard.Store(true)
+		s.owner.reads.Add(1)
 	}
 	return n, err
 }
@@ -175,7 +176,7 @@ func (c *conn) monitor() {
 
 // checkSilence fails or pings the connection. A suspected broker, which the cluster has given up, gets no extra time.
 func (c *conn) checkSilence(s *silence, now time.Time, suspected bool) {
-	if until := c.mutedUntil.Load(); until != nil && now.Before(*until) {
+	if c.muted(now) {
 		return
 	}
 	s.checks++
@@ -188,6 +189,12 @@ func (c *conn) checkSilence(s *silence, now time.Time, suspected bool) {
 		return
 	}
 	c.ping(now)
+}
+
+// muted reports whether the broker has announced that it does not read the connection, because of a quota.
+func (c *conn) muted(now time.Time) bool {
+	until := c.mutedUntil.Load()
+	return until != nil && now.Before(*until)
 }
 
 // maybeSlow reports whether something other than a dead connection can explain a silence of BrokerTimeout or more.

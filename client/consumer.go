@@ -59,15 +59,16 @@ type ConsumerConfig struct {
 
 // Consumer reads records. One goroutine at a time may call Poll. Any goroutine may call the other methods, also during Poll.
 type Consumer struct {
-	client  *Client
-	config  ConsumerConfig
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	conns   *pool
-	member  *member       // nil without a group
-	pattern *topicPattern // nil without TopicPattern
-	inbox   inbox
-	timer   *time.Timer // schedules the next reconcile
+	client        *Client
+	config        ConsumerConfig
+	ctx           context.Context
+	cancel        context.CancelCauseFunc
+	conns         *pool
+	member        *member       // nil without a group
+	pattern       *topicPattern // nil without TopicPattern
+	unwatchTopics func()
+	inbox         inbox
+	timer         *time.Timer // schedules the next reconcile
 
 	open       context.Context // ends when Close begins
 	beginClose context.CancelCauseFunc
@@ -127,7 +128,7 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	s := &Consumer{client: c, config: config, topics: config.Topics, feeds: map[string]*feed{}, lastCommit: time.Now()}
 	s.polling, s.committing, s.commitInFlight, s.state = newWaitLock(), newWaitLock(), newWaitLock(), newWaitLock()
 	s.closed, s.topicIDs = make(chan struct{}), map[string]topicIdentity{}
-	err := s.watchPattern(ctx)
+	err := s.watchTopics(ctx)
 	if err == nil {
 		err = s.initCursors(ctx)
 	}
@@ -135,7 +136,7 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 		err = s.commitStartBeforeJoining(ctx)
 	}
 	if err != nil {
-		c.metadata.removePattern(s.pattern)
+		s.unwatchTopics()
 		return nil, err
 	}
 	s.publishPositions()
@@ -369,7 +370,7 @@ func (s *Consumer) Close(ctx context.Context) error {
 	defer s.conns.wait()
 	defer s.cancel(ErrClosed)
 	defer s.timer.Stop()
-	defer s.client.metadata.removePattern(s.pattern)
+	defer s.unwatchTopics()
 	if err := s.polling.acquire(ctx); err != nil {
 		return fmt.Errorf("cannot leave the group while Poll waits for a callback: %w", err)
 	}

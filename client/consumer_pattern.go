@@ -15,6 +15,20 @@ func (p *topicPattern) matches(topic string) bool {
 	return !strings.HasPrefix(topic, "__") && p.whole.MatchString(topic)
 }
 
+// watchTopics keeps the metadata of the consumer's topics up to date until unwatchTopics, also while they are deleted.
+func (s *Consumer) watchTopics(ctx context.Context) error {
+	names := slices.Clone(s.config.Topics)
+	for p := range s.config.Partitions {
+		names = append(names, p.Topic)
+	}
+	release := s.client.metadata.hold(names...)
+	s.unwatchTopics = func() {
+		release()
+		s.client.metadata.removePattern(s.pattern)
+	}
+	return s.watchPattern(ctx)
+}
+
 // watchPattern loads the topics that match TopicPattern. In a group the coordinator does the matching, and the
 // client only needs the metadata.
 func (s *Consumer) watchPattern(ctx context.Context) error {

@@ -24,7 +24,7 @@ func (c *coordinator) call(ctx context.Context, kind wire.Kind, request, respons
 	broker := c.broker.Load()
 	if broker == nil {
 		broker = new(wire.Broker)
-		err = c.conns.call(ctx, c.client.metadata.source(), wire.KindFindCoordinator, &wire.FindCoordinator{Type: c.keyType, Key: c.group}, broker)
+		err = c.client.metadata.callAny(ctx, c.conns, wire.KindFindCoordinator, &wire.FindCoordinator{Type: c.keyType, Key: c.group}, broker)
 	}
 	if err == nil {
 		c.broker.Store(broker)

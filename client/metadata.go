@@ -77,12 +77,12 @@ type metadataCache struct {
 	outdatedSince time.Time // every response since then has had a lower index; zero if the last one did not
 
 	mu       sync.Mutex
-	tracked  map[string]bool // false if only a pattern selected it
+	tracked  map[string]interest
 	patterns []*topicPattern
 }
 
 func (m *metadataCache) init(conns *pool, seeds []string) {
-	m.conns, m.seeds, m.tracked = conns, seeds, map[string]bool{}
+	m.conns, m.seeds, m.tracked = conns, seeds, map[string]interest{}
 	m.stale, m.pushed, m.turn = newSignal(), make(chan string, 1), make(chan struct{}, 1)
 	m.broken = newSignal()
 	m.origin.Store(new(rosterOrigin))
@@ -94,12 +94,6 @@ func (m *metadataCache) source() string { return m.current.Load().source }
 
 // invalidate requests a refresh in the background.
 func (m *metadataCache) invalidate() { m.stale.notify() }
-
-func (m *metadataCache) track(topic string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.tracked[topic] = true
-}
 
 func (m *metadataCache) onPush(f *frame) {
 	if f == nil {

@@ -19,11 +19,11 @@ const (
 )
 
 // inTurn runs load while no other one does. An empty address stands for the source of the current snapshot.
-func (m *metadataCache) inTurn(ctx context.Context, address string, load loader) error {
+func (m *metadataCache) inTurn(ctx context.Context, address string, load brokerCall) error {
 	select {
 	case m.turn <- struct{}{}:
 		defer func() { <-m.turn }()
-		return m.loadWithFallback(ctx, cmp.Or(address, m.source()), load)
+		return withFallback(ctx, cmp.Or(address, m.source()), load, m.searchNewer, m.searchResponsive(m.conns))
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -75,9 +75,8 @@ func (m *metadataCache) selectTopics(list *wire.TopicList) (names []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range list.Names {
-		byName, tracked := m.tracked[name]
-		if tracked || slices.ContainsFunc(m.patterns, func(p *topicPattern) bool { return p.matches(name) }) {
-			m.tracked[name], names = byName, append(names, name)
+		if i, tracked := m.tracked[name]; tracked || m.matchesPattern(name) {
+			m.tracked[name], names = i, append(names, name)
 		}
 	}
 	if list.Complete != 0 {
@@ -114,20 +113,9 @@ func (m *metadataCache) load(ctx context.Context, address string, names []string
 		m.noteDemotions(old, &response)
 		m.current.Store(old.next(&response, address))
 		close(old.replaced)
-		m.forgetDeleted(response.Topics)
+		m.noteLoaded(request.Topics)
 	}
 	return index, nil
-}
-
-// forgetDeleted stops tracking the deleted topics that only a pattern selected.
-func (m *metadataCache) forgetDeleted(topics []wire.Topic) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, t := range topics {
-		if t.Code == wire.CodeUnknownTopic && !m.tracked[t.Name] {
-			delete(m.tracked, t.Name)
-		}
-	}
 }
 
 // addPattern loads the topics that match, and tracks later ones until removePattern. It may be repeated.
@@ -141,10 +129,4 @@ func (m *metadataCache) addPattern(ctx context.Context, pattern *topicPattern) e
 		m.since = 0
 		return m.refresh(ctx, address)
 	})
-}
-
-func (m *metadataCache) removePattern(pattern *topicPattern) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.patterns = slices.DeleteFunc(m.patterns, func(p *topicPattern) bool { return p == pattern })
 }

@@ -60,6 +60,17 @@ func (t *topicTable) matching(pattern *topicPattern) (names []string) {
 	return names
 }
 
+// remove forgets a topic that is no longer in use.
+func (t *topicTable) remove(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if old := t.byName[name]; old != nil {
+		delete(t.byID, old.ID)
+	}
+	delete(t.byName, name)
+	delete(t.denied, name)
+}
+
 // update stores the topics of a response and reports whether a known one was changed or removed.
 func (t *topicTable) update(topics []wire.Topic) (changed bool) {
 	t.mu.Lock()

@@ -51,6 +51,11 @@ func newPool(ctx context.Context, c *Client, onPush func(*frame)) *pool {
 // unreachable and no attempt is due, that is a connection that has already failed.
 func (p *pool) get(address string) (*conn, error) { return p.connect(connKey{address: address}) }
 
+// getForCalls is get for the connection that call uses.
+func (p *pool) getForCalls(address string) (*conn, error) {
+	return p.connect(connKey{address, p.carriesRecords})
+}
+
 func (p *pool) connect(key connKey) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +92,7 @@ func (p *pool) call(ctx context.Context, address string, kind wire.Kind, request
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	c, err := p.connect(connKey{address, p.carriesRecords})
+	c, err := p.getForCalls(address)
 	if err != nil {
 		return err
 	}

@@ -324,7 +324,7 @@ func (p *Producer) topicState(name string) *topicState {
 	if p.last = p.byName[name]; p.last != nil {
 		return p.last
 	}
-	topic := p.view.topic(name)
+	topic := p.client.metadata.use(name)
 	if topic == nil {
 		return nil
 	}

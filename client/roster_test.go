@@ -86,7 +86,7 @@ func dialFakeCluster(t *testing.T) (*fakeCluster, *Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.metadata.track("t")
+	c.metadata.hold("t")
 	if err := c.metadata.loadTopic(t.Context(), "t"); err != nil {
 		t.Fatal(err)
 	}

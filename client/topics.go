@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"regexp"
@@ -25,7 +26,8 @@ type TopicConfig struct {
 	Configs map[string]string
 }
 
-// CreateTopic creates a topic. The error is ErrTopicExists if there already is one of that name.
+// CreateTopic creates a topic. The error is ErrTopicExists if there already is one of that name. A retry after a lost
+// response recognizes the topic that this call has created, unless the broker is older than release 0.10.0.
 func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
 	if err := checkTopicName(name); err != nil {
 		return err
@@ -43,7 +45,13 @@ func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfi
 // createTopic returns once the client's metadata is recent enough to contain the topic.
 func (c *Client) createTopic(ctx context.Context, request *wire.CreateTopic) error {
 	var created wire.Changed
-	if err := c.callAny(ctx, wire.KindCreateTopic, request, &created); err != nil {
+	repeatable := &wire.CreateTopicV2{CreateTopic: *request}
+	_, _ = rand.Read(repeatable.Token[:]) // it never fails
+	err := c.callAny(ctx, wire.KindCreateTopicV2, repeatable, &created)
+	if errors.Is(err, ErrUnsupported) { // brokers up to 0.9.0
+		err = c.callAny(ctx, wire.KindCreateTopic, request, &created)
+	}
+	if err != nil {
 		return fmt.Errorf("topic %q: %w", request.Name, err)
 	}
 	return c.loadUntil(ctx, request.Name, func(s *snapshot) bool { return s.index >= created.Index })
@@ -93,16 +101,15 @@ func (c *Client) loadUntil(ctx context.Context, topic string, done func(*snapsho
 	})
 }
 
-// topic returns a topic's metadata and keeps it up to date from then on.
+// topic returns a topic's metadata and keeps it up to date until the topic is deleted.
 func (c *Client) topic(ctx context.Context, name string) (*wire.Topic, error) {
-	if t := c.metadata.current.Load().topic(name); t != nil {
-		c.metadata.track(name)
+	if t := c.metadata.use(name); t != nil {
 		return t, nil
 	}
 	if err := checkTopicName(name); err != nil {
 		return nil, err
 	}
-	c.metadata.track(name)
+	defer c.metadata.hold(name)()
 	var t *wire.Topic
 	err := c.loadUntil(ctx, name, func(s *snapshot) bool { t = s.topic(name); return true })
 	if t == nil && c.metadata.current.Load().isDenied(name) {
@@ -119,6 +126,7 @@ func (c *Client) ensureTopic(ctx context.Context, name string, create bool) erro
 	if _, err := c.topic(ctx, name); !create || !errors.Is(err, ErrUnknownTopic) {
 		return err
 	}
+	defer c.metadata.hold(name)()
 	err := c.createTopic(ctx, &wire.CreateTopic{Name: name, OnDemand: 1, Partitions: -1, ReplicationFactor: -1})
 	if errors.Is(err, ErrTopicExists) {
 		return c.loadUntil(ctx, name, func(s *snapshot) bool { return s.topic(name) != nil })

@@ -78,6 +78,7 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 	if err := config.normalize(); err != nil || handler == nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRequest, cmp.Or(err, errors.New("the handler is nil")))
 	}
+	defer c.metadata.hold(config.Topics...)()
 	for _, name := range config.Topics {
 		if _, err := c.topic(ctx, name); err != nil {
 			return err

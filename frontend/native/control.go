@@ -22,9 +22,11 @@ type handler func(c *call, ctx context.Context) (wire.Message, error)
 
 var handlers = map[wire.Kind]handler{
 	wire.KindAuthenticate:    (*call).authenticate,
+	wire.KindSession:         handle((*call).describeSession),
 	wire.KindPing:            handle((*call).ping),
 	wire.KindMetadata:        handle((*call).metadata),
 	wire.KindCreateTopic:     handle((*call).createTopic),
+	wire.KindCreateTopicV2:   handle((*call).createTopicV2),
 	wire.KindPrepareDelete:   handle((*call).prepareDelete),
 	wire.KindDeleteTopic:     handle((*call).deleteTopic),
 	wire.KindDescribeGroup:   handle((*call).describeGroup),

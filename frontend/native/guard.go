@@ -19,6 +19,9 @@ func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 		err = c.security.Begin(request.Mechanism)
 	}
 	if err != nil {
+		if len(c.security.Mechanisms()) > 0 && !c.security.NeedsSASL() { // a second login; Step ends the session for its own failures
+			c.conn.Close(err)
+		}
 		return nil, err
 	}
 	token, _, err := c.security.Step(ctx, request.Token)
@@ -28,11 +31,15 @@ func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 	return &wire.Authenticate{Token: token}, err
 }
 
+func (c *call) describeSession(context.Context, *wire.Empty) (wire.Message, error) {
+	return &wire.Session{RemainingMillis: c.security.Remaining().Milliseconds()}, nil
+}
+
 // authorize has the operations that each control request requires. A request that is not listed is denied.
 func (c *call) authorize(request wire.Message) error {
 	s := c.security
 	switch q := request.(type) {
-	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest, *wire.CreateTopic: // the handlers check each topic
+	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest, *wire.CreateTopic, *wire.CreateTopicV2: // the handlers check each topic
 		return nil
 	case *wire.PrepareDelete:
 		return c.checkDeletion(q.Name)

@@ -10,11 +10,12 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-// apis has the Kafka API under which each control request is counted. Ping has none.
+// apis has the Kafka API under which each control request is counted. Ping and Session have none.
 var apis = map[wire.Kind]apistats.API{
 	wire.KindAuthenticate:    apistats.SASLAuthenticate,
 	wire.KindMetadata:        apistats.Metadata,
 	wire.KindCreateTopic:     apistats.CreateTopics,
+	wire.KindCreateTopicV2:   apistats.CreateTopics,
 	wire.KindPrepareDelete:   apistats.Metadata,
 	wire.KindDeleteTopic:     apistats.DeleteTopics,
 	wire.KindGroupSession:    apistats.ConsumerGroupDescribe,

@@ -3,6 +3,7 @@ package native
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"ringlog/broker"
@@ -71,15 +72,22 @@ func (c *call) describeTopic(image *meta.Image, name string) wire.Topic {
 }
 
 func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire.Message, error) {
+	return c.createTopicV2(ctx, &wire.CreateTopicV2{CreateTopic: *request})
+}
+
+func (c *call) createTopicV2(ctx context.Context, request *wire.CreateTopicV2) (wire.Message, error) {
 	spec := broker.TopicSpec{
 		Name: request.Name, Partitions: request.Partitions, ReplicationFactor: request.ReplicationFactor,
-		OnDemand: request.OnDemand != 0, Configs: map[string]string{},
+		OnDemand: request.OnDemand != 0, Token: request.Token, Configs: map[string]string{},
 	}
 	for _, config := range request.Configs {
 		spec.Configs[config.Name] = config.Value
 	}
 	defer c.announceThrottle()
 	err := c.topicAdmin(c.security).Create(ctx, false, spec)[0].Err
+	if errors.Is(err, meta.ErrTopicExists) {
+		err = c.broker.AwaitOwnTopic(ctx, spec)
+	}
 	return &wire.Changed{Index: c.broker.Image().Index}, err
 }
 

@@ -140,10 +140,15 @@ func (s *Session) establish(result step) (lifetime time.Duration, err error) {
 	if s.conn != nil {
 		s.revocation.Follow(s, s.conn.Close)
 	}
-	if id.expires.IsZero() {
-		return 0, nil
+	return s.Remaining(), nil
+}
+
+// Remaining returns how long the session still lasts, at least a millisecond, or 0 if it does not expire.
+func (s *Session) Remaining() time.Duration {
+	if s == nil || s.who().expires.IsZero() {
+		return 0
 	}
-	return max(time.Until(id.expires), time.Millisecond), nil
+	return max(time.Until(s.who().expires), time.Millisecond)
 }
 
 // plain implements RFC 4616.

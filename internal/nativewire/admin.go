@@ -5,7 +5,19 @@ const (
 	KindPrepareDelete Kind = iota + 40
 	KindDeleteTopic
 	KindDescribeGroup
+	KindCreateTopicV2
 )
+
+// CreateTopicV2 is a CreateTopic that can be repeated: it also succeeds if the same token has created the topic.
+type CreateTopicV2 struct {
+	CreateTopic
+	Token [16]byte // random; all zeros is none
+}
+
+func (m *CreateTopicV2) fields(c *Codec) {
+	m.CreateTopic.fields(c)
+	c.id(&m.Token)
+}
 
 // PrepareDelete requests the ID that a topic's name has now. The response is the DeleteTopic to send.
 type PrepareDelete struct{ Name string }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
@@ -13,14 +15,14 @@ import (
 	"ringlog/server/servertest"
 )
 
-// startWithPasswords returns a fixture whose broker needs a login, and ends each session after a second.
-func startWithPasswords(t *testing.T) *fixture {
+// startWithPasswords returns a fixture whose broker needs a login, and ends each session after that long.
+func startWithPasswords(t *testing.T, session time.Duration) *fixture {
 	options := quickGroups()
 	options.Logger = slog.New(slog.DiscardHandler)
 	options.Settings["listener.security.protocol.map"] = "PLAINTEXT:SASL_PLAINTEXT"
 	options.Settings["sasl.enabled.mechanisms"] = "PLAIN"
-	options.Settings["sasl.jaas.config"] = `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`
-	options.Settings["connections.max.reauth.ms"] = "1000"
+	options.Settings["sasl.jaas.config"] = `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="secret";`
+	options.Settings["connections.max.reauth.ms"] = strconv.FormatInt(session.Milliseconds(), 10)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	f := &fixture{T: t, ctx: ctx, cluster: servertest.Start(t, options), name: "logins"}
@@ -30,7 +32,7 @@ func startWithPasswords(t *testing.T) *fixture {
 // Dial must pass on the error of a source of credentials.
 func TestFailedCredentialsAreNamed(t *testing.T) {
 	t.Parallel()
-	f := startWithPasswords(t)
+	f := startWithPasswords(t, time.Hour)
 	errVault := errors.New("the vault is sealed")
 	failing := plain.Plain(func(context.Context) (plain.Auth, error) { return plain.Auth{}, errVault })
 	_, err := client.Dial(f.ctx, client.Config{Brokers: f.cluster.NativeAddrs(), SASL: failing})
@@ -40,7 +42,9 @@ func TestFailedCredentialsAreNamed(t *testing.T) {
 // The end of a session must not lose, repeat or reorder the records that are on their way.
 func TestRecordsOutlastSessions(t *testing.T) {
 	t.Parallel()
-	f := startWithPasswords(t)
+	f := startWithPasswords(t, time.Second)
+	f.rejectRequests(wire.KindSession, wire.CodeUnsupported) // as brokers up to 0.9.0 do
+	f.cutAll()
 	f.create(1)
 	p, c, sent := f.producer(client.ProducerConfig{BatchBytes: 1}), f.member(client.ConsumerConfig{}), 0
 	f.await("new logins", func() bool {

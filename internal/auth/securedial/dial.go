@@ -50,7 +50,7 @@ func (c Config) Wrap(dial Dialer, send RoundTrip) Dialer {
 			conn, err = secured, secured.Handshake()
 		}
 		if err == nil && c.SASL != nil {
-			err = c.authenticate(ctx, conn, address, send)
+			err = LogIn(ctx, c.SASL, address, func(mechanism string, token []byte) ([]byte, error) { return send(conn, mechanism, token) })
 		}
 		if err != nil {
 			_ = socket.Close()
@@ -60,15 +60,16 @@ func (c Config) Wrap(dial Dialer, send RoundTrip) Dialer {
 	}
 }
 
-func (c Config) authenticate(ctx context.Context, conn net.Conn, address string, send RoundTrip) error {
-	session, token, err := c.SASL.Authenticate(ctx, address)
-	for mechanism, done := c.SASL.Name(), false; err == nil && !done; mechanism = "" {
-		if token, err = send(conn, mechanism, token); err == nil {
+// LogIn runs one SASL exchange. send is a RoundTrip on the connection to address.
+func LogIn(ctx context.Context, credentials sasl.Mechanism, address string, send func(mechanism string, token []byte) ([]byte, error)) error {
+	session, token, err := credentials.Authenticate(ctx, address)
+	for mechanism, done := credentials.Name(), false; err == nil && !done; mechanism = "" {
+		if token, err = send(mechanism, token); err == nil {
 			done, token, err = session.Challenge(token)
 		}
 	}
 	if err == nil && len(token) > 0 { // GSSAPI ends with a message from the client
-		_, err = send(conn, "", token)
+		_, err = send("", token)
 	}
 	return err
 }
