@@ -104,7 +104,9 @@ func TestCallsDoNotWaitBehindRecords(t *testing.T) {
 	})
 }
 
-// A program that offers more than the link carries gets timeouts for the excess, but the link stays useful.
+// A program that offers more than the link carries gets timeouts for the excess, but the link stays useful. The jitter of
+// retries decides which uploads a deadline interrupts, so it carries about 55 to 70 % of its capacity. If the oldest
+// batches did not make way, that would be below 1 %.
 func TestOverloadedLinkStillStoresRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &fakeNetwork{bytesPerSecond: 16_000, blocking: true}
@@ -118,7 +120,7 @@ func TestOverloadedLinkStillStoresRecords(t *testing.T) {
 			n.send(p, 128, nil)
 			<-time.After(time.Second)
 		}
-		if produced, capacity := c.Stats().RecordsProduced-before, int64(600*16); produced < capacity*6/10 {
+		if produced, capacity := c.Stats().RecordsProduced-before, int64(600*16); produced < capacity/3 {
 			t.Errorf("%d records were acknowledged over a link that carries %d", produced, capacity)
 		}
 		n.wantLogged(errLinkTooSlow.Error())
