@@ -19,7 +19,7 @@ func TestClose(t *testing.T) {
 	for name, run := range map[string]func(*fakeNetwork, *Client){
 		"stores": closeStores, "outage": closeInOutage, "from a callback": closeFromCallback, "concurrently": closeConcurrently,
 		"aborts": closeAborts, "hanging callback": hangingCallback, "panicking callback": panickingCallback,
-		"hanging dialer": hangingDialer, "readers first": closeReadersFirst,
+		"hanging dialer": hangingDialer, "readers first": closeReadersFirst, "during Flush": closeDuringFlush,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -109,6 +109,35 @@ func closeConcurrently(n *fakeNetwork, c *Client) {
 		calls.Go(c.Close)
 	}
 	n.within(closeGrace, calls.Wait)
+}
+
+func closeDuringFlush(n *fakeNetwork, c *Client) {
+	p := n.producer(c, lingering)
+	n.cutUp.Store(true)
+	n.send(p, 3, nil)
+	var flushes sync.WaitGroup
+	for range 3 {
+		flushes.Go(func() { n.wantErr(p.Flush(context.Background()), ErrClosed, "") })
+	}
+	synctest.Wait()
+	c.Close()
+	flushes.Wait()
+	n.wantErr(p.Flush(context.Background()), ErrClosed, "")
+}
+
+func TestConcurrentFlushesEachReturnTheFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNetwork)
+		p := n.producer(n.connect(t, Config{}), ProducerConfig{})
+		n.cutUp.Store(true)
+		n.send(p, 3, nil)
+		var flushes sync.WaitGroup
+		for range 3 {
+			flushes.Go(func() { n.wantErr(p.Flush(context.Background()), ErrTimeout, "") })
+		}
+		flushes.Wait()
+		n.check(p.Flush(context.Background()))
+	})
 }
 
 func closeAborts(n *fakeNetwork, c *Client) {

@@ -33,9 +33,7 @@ func (p *Producer) onRejected(err error) {
 	p.client.log.warn("records sent with AcksNone were rejected", "error", err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.unreported == nil {
-		p.unreported = fmt.Errorf("records sent with AcksNone were rejected: %w", err)
-	}
+	p.report(fmt.Errorf("records sent with AcksNone were rejected: %w", err))
 }
 
 // sendsAcksNone reports whether closing a connection can discard records that count as produced.

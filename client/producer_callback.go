@@ -92,7 +92,8 @@ func (p *Producer) failCallback(cause any) {
 	err := p.client.notePanic("the callback of ProduceAsync", cause)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unreported, p.txn.failed = cmp.Or(p.unreported, err), cmp.Or(p.txn.failed, err)
+	p.report(err)
+	p.txn.failed = cmp.Or(p.txn.failed, err)
 }
 
 // callbackWatch notices callbacks that hang.

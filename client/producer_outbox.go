@@ -59,6 +59,7 @@ type outbox struct {
 type flush struct {
 	serial, remaining uint64
 	done              signal
+	err               error // the first failure, which another Flush or Close may take from outbox.unreported
 }
 
 func (p *Producer) newBatch(part *partition) *batch {
@@ -150,15 +151,18 @@ func (o *outbox) wakeBlocked() {
 
 // Flush waits until all records buffered before the call have completed and their callbacks have returned.
 // It returns the first failure since the last Flush among records that had no callback, or the panic of a callback.
-// With AcksNone, it also returns a rejection that a broker has reported meanwhile.
-func (p *Producer) Flush(ctx context.Context) (err error) {
+// With AcksNone, it also returns a rejection that a broker has reported meanwhile. Concurrent calls each return the
+// failure, and so does a call during or after Close.
+func (p *Producer) Flush(ctx context.Context) error {
 	if p.runner.isCaller() {
 		return errWaitInCallback
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.release()
-	if f := (&flush{p.created, p.created - p.delivered, newSignal()}); f.remaining > 0 {
+	var failure error
+	if remaining := p.created - p.delivered; remaining > 0 {
+		f := &flush{p.created, remaining, newSignal(), p.unreported}
 		p.flushes = append(p.flushes, f)
 		p.mu.Unlock()
 		select {
@@ -170,9 +174,21 @@ func (p *Producer) Flush(ctx context.Context) (err error) {
 		if f.remaining > 0 {
 			return context.Cause(ctx)
 		}
+		failure = f.err
 	}
-	err, p.unreported = p.unreported, nil
-	return err
+	failure = cmp.Or(failure, p.unreported, p.closeErr)
+	if !p.closed { // otherwise Close has to return it too
+		p.unreported = nil
+	}
+	return failure
+}
+
+// report keeps a failure for the calls of Flush that are waiting, or else for the next Flush or Close.
+func (o *outbox) report(err error) {
+	o.unreported = cmp.Or(o.unreported, err)
+	for _, f := range o.flushes {
+		f.err = cmp.Or(f.err, err)
+	}
 }
 
 // finish takes the batches that have got their result, in the order of their callbacks. REQUIRES: p.mu.
@@ -193,7 +209,7 @@ func (p *Producer) finish(done []*batch) {
 			p.abandoned += records
 		}
 		if b.unwatched {
-			p.unreported = cmp.Or(p.unreported, b.err)
+			p.report(b.err)
 		}
 	}
 	p.finished = append(p.finished, done...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -59,8 +60,10 @@ func (a *actor) work() {
 		OnError: func(err error) { w.logf("%s reports %.200v", name, err) },
 	}
 	var running atomic.Int64
+	var lastReturned atomic.Pointer[time.Time]
 	handler := func(ctx context.Context, job client.Job) error {
 		defer running.Add(-1)
+		defer func() { lastReturned.Store(new(time.Now())) }()
 		if n := running.Add(1); n > int64(config.Concurrency) {
 			w.failf("wrong result", "%s runs %d handlers with a Concurrency of %d", name, n, config.Concurrency)
 		}
@@ -74,7 +77,8 @@ func (a *actor) work() {
 	w.logf("%s is a worker with concurrency %d and prefetch %d", name, config.Concurrency, config.Prefetch)
 	_ = a.callWithin("Work", b, func(ctx context.Context) error {
 		err := a.client.Work(ctx, config, handler)
-		if errors.Is(err, client.ErrTimeout) && running.Load() > 0 { // it has given up on a handler
+		hung := running.Load() > 0 || lastReturned.Load() != nil && time.Since(*lastReturned.Load()) < stopLimit
+		if errors.Is(err, client.ErrTimeout) && strings.Contains(err.Error(), "a handler has not returned") && hung {
 			return nil
 		}
 		return err
