@@ -1,4 +1,4 @@
-package native
+package nativetest
 
 import (
 	"bytes"
@@ -17,13 +17,13 @@ import (
 	"ringlog/buffer"
 	"ringlog/client"
 	"ringlog/frontend"
-	wire "ringlog/internal/nativewire"
+	"ringlog/frontend/native"
 )
 
 // narrowLink connects clients to a broker in memory. Its connections take turns on one downlink, packet by packet.
 type narrowLink struct {
 	t              *testing.T
-	protocol       *Protocol
+	protocol       *native.Protocol
 	pool           *buffer.Pool
 	bytesPerSecond int
 
@@ -31,24 +31,37 @@ type narrowLink struct {
 	freeAt time.Time
 }
 
+// replyQueue is the broker's side of a connection. The native frontend needs no order among its turns.
+type replyQueue struct {
+	frontend.Conn
+	t       *testing.T
+	replies chan frontend.Reply
+}
+
+func (q replyQueue) Turn(func()) frontend.Turn { return q }
+func (q replyQueue) Complete(r frontend.Reply) { q.replies <- r }
+func (q replyQueue) RemoteAddr() net.Addr      { return &net.TCPAddr{} }
+func (q replyQueue) Close(reason error)        { q.t.Errorf("the broker closed a connection: %v", reason) }
+
+func (q replyQueue) Push(r frontend.Reply) bool {
+	q.replies <- r
+	return true
+}
+
 func (l *narrowLink) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := net.Pipe()
-	c := &fakeConn{t: l.t, pool: l.pool, replies: make(chan frontend.Reply, 1<<12)}
-	c.session = l.protocol.NewSession(c)
+	queue := replyQueue{t: l.t, replies: make(chan frontend.Reply, 1<<12)}
+	session := l.protocol.NewSession(queue)
 	go func() {
-		defer c.session.Closed(nil)
-		for prefix := make([]byte, wire.HeaderBytes); ; {
-			if _, err := io.ReadFull(far, prefix); err != nil {
-				return
-			}
-			h, _ := wire.ParseHeader(prefix)
-			body := make([]byte, h.Length-wire.HeaderBytes)
-			if _, err := io.ReadFull(far, body); err == nil {
-				c.send(append(prefix, body...))
+		defer session.Closed(nil)
+		for f := readFrame(far); f != nil; f = readFrame(far) {
+			held := l.pool.TryGet(len(f.bytes))
+			if err := session.Receive(held, append(held.Bytes()[:0], f.bytes...)); err != nil {
+				queue.Close(err)
 			}
 		}
 	}()
-	go l.carry(c.replies, far)
+	go l.carry(queue.replies, far)
 	return near, nil
 }
 
@@ -102,7 +115,7 @@ func TestMemberOnANarrowDownlinkStaysAndCommits(t *testing.T) {
 		<-time.After(50 * 365 * 24 * time.Hour) // clocks that count from the real start of the process must be positive
 		b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{Native: "a", Configs: map[string]string{"offsets.topic.num.partitions": "1"}})
 		brokertest.CreateTopic(t, b, "t", 1, nil)
-		protocol := New(Options{Broker: b, Memory: admission.New(16 << 20), FrameBytesMax: 2 << 20, Logger: slog.Default()})
+		protocol := native.New(native.Options{Broker: b, Memory: admission.New(16 << 20), FrameBytesMax: 2 << 20, Logger: slog.Default()})
 		connect := func(bytesPerSecond int) *client.Client {
 			link := &narrowLink{t: t, protocol: protocol, pool: buffer.NewPool("test", 32<<20), bytesPerSecond: bytesPerSecond}
 			c, err := client.Dial(t.Context(), client.Config{Brokers: []string{"a"}, DialContext: link.dial})
