@@ -270,7 +270,7 @@ func (f adminFixture) resets() {
 	f.wantCommitted(3, 0)
 	f.reset(client.ResetConfig{Topics: topics, To: client.AtOffset(7), Clamp: true})
 	f.wantCommitted(7, 4)
-	f.reset(client.ResetConfig{Topics: topics, To: client.AtOffset(-1), Clamp: true})
+	f.reset(client.ResetConfig{Topics: topics, To: client.AtOffset(0), Clamp: true})
 	f.wantCommitted(2, 0)
 	f.reset(client.ResetConfig{Partitions: only(client.AtTime(time.Now()))})
 	f.wantCommitted(10, 0)
@@ -294,7 +294,7 @@ func (f adminFixture) rejectsResets() {
 	f.wantRejected(client.ResetConfig{Topics: topics, AllCommitted: true}, client.ErrInvalidRequest)
 	f.wantRejected(client.ResetConfig{Topics: topics, To: client.AtTime(time.Now().Add(time.Hour))}, client.ErrInvalidRequest)
 	f.wantRejected(client.ResetConfig{Topics: topics, To: client.AtOffset(5)}, client.ErrOffsetOutOfRange)
-	f.wantRejected(client.ResetConfig{Topics: topics, To: client.AtOffset(-1)}, client.ErrOffsetOutOfRange)
+	f.wantRejected(client.ResetConfig{Topics: topics, To: client.AtOffset(-1), Clamp: true}, client.ErrInvalidRequest)
 	f.wantRejected(client.ResetConfig{Topics: []string{f.topic, "misspelled"}}, client.ErrUnknownTopic)
 	for _, partition := range []int32{2, -1, -2} {
 		f.wantRejected(client.ResetConfig{Partitions: positions{f.p0: {}, {Topic: f.topic, Partition: partition}: {}}}, client.ErrUnknownTopic)

@@ -79,6 +79,9 @@ func (r *reset) validate() error {
 		return fmt.Errorf("%w: ResetConfig needs either AllCommitted, or Topics or Partitions", ErrInvalidRequest)
 	}
 	for _, to := range append(slices.Collect(maps.Values(r.Partitions)), r.To) {
+		if err := to.check(); err != nil {
+			return err
+		}
 		at := seek.Position{Kind: seek.Time, At: time.UnixMilli(to.value)}
 		if to.kind == atTime && at.InFuture(time.Now()) {
 			return fmt.Errorf("%w: %s is in the future; for the end of the log, use Latest()", ErrInvalidRequest, at.At.UTC().Format(time.RFC3339))
