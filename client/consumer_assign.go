@@ -62,7 +62,7 @@ func (s *Consumer) reconcile(polling context.Context) error {
 		}
 		if assignErr != nil && polling.Err() != nil {
 			s.inbox.invalidate() // the next Poll goes on with the revocation before it returns records
-			return assignErr
+			return context.Cause(polling)
 		}
 	} else {
 		s.followTopics()

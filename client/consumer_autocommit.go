@@ -20,14 +20,7 @@ type autoCommit struct {
 	err  error
 }
 
-func (a *autoCommit) ended() bool {
-	select {
-	case <-a.done:
-		return true
-	default:
-		return false
-	}
-}
+func (a *autoCommit) ended() bool { return isClosed(a.done) }
 
 // awaitsCommit reports whether only the commit of its start keeps a cursor from being read.
 func (c *cursor) awaitsCommit() bool { return c.unstored && c.resolved() }

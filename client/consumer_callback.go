@@ -40,14 +40,14 @@ type runningCallback struct {
 func startGuarded(run func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() {
-		err := fmt.Errorf("%w: runtime.Goexit was called", errPanic)
+		returned := false
 		defer func() {
-			if cause := recover(); cause != nil {
-				err = fmt.Errorf("%w: %v\n%s", errPanic, cause, debug.Stack())
+			if !returned {
+				done <- fmt.Errorf("%w\n%s", panicError(recover()), debug.Stack())
 			}
-			done <- err
 		}()
-		err = run()
+		done <- run()
+		returned = true
 	}()
 	return done
 }

@@ -75,11 +75,11 @@ func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTarget
 	if err != nil {
 		return err
 	}
-	return s.commit(ctx, targets)
+	return s.commit(ctx, func() commitTargets { return targets })
 }
 
 // commit waits for its turn and retries. REQUIRES: s.state is not held.
-func (s *Consumer) commit(ctx context.Context, targets commitTargets) error {
+func (s *Consumer) commit(ctx context.Context, choose func() commitTargets) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.client.config.RetryTimeout+callbackGrace, ErrTimeout) // retry ends first, and names the cause
 	defer cancel()
 	if err := s.committing.acquire(ctx); err != nil {
@@ -87,7 +87,7 @@ func (s *Consumer) commit(ctx context.Context, targets commitTargets) error {
 	}
 	defer s.committing.release()
 	return s.client.retry(ctx, func(ctx context.Context) error {
-		return s.commitOnce(ctx, func() commitTargets { return targets }, s.noteRequestedCommit)
+		return s.commitOnce(ctx, choose, s.noteRequestedCommit)
 	})
 }
 
@@ -115,10 +115,9 @@ func (s *Consumer) commitOnce(ctx context.Context, choose func() commitTargets, 
 		s.client.counters.commitFailures.Add(1)
 		return err
 	}
-	if s.state.acquire(ctx) == nil { // otherwise the next commit repeats these offsets
-		defer s.state.release()
-		note(targets)
-	}
+	s.state.lock() // also if ctx has ended, or the next automatic commit would undo this one
+	defer s.state.release()
+	note(targets)
 	return nil
 }
 
@@ -172,6 +171,9 @@ func (s *Consumer) noteCommitted(targets commitTargets) {
 	for c, offset := range targets {
 		c.committed, c.unstored = offset, false
 		s.noteGroupOffset(c, offset)
+		if c.next.kind == atCommitted { // its lookup may have found the offset before this one
+			c.lookup = nil
+		}
 		if transactional && c.polled && offset > c.firstPolled { // the ledgers have allowed it, so it is no longer pending
 			c.polled, c.firstPolled = offset < c.next.value, offset
 		}
@@ -181,13 +183,16 @@ func (s *Consumer) noteCommitted(targets commitTargets) {
 	}
 }
 
-// commitInClose logs a failure, because Close is usually deferred.
+// commitInClose first lets the commits of other goroutines finish, because they confirm records. It logs a failure,
+// because Close is usually deferred.
 func (s *Consumer) commitInClose(ctx context.Context) (err error) {
-	if s.config.ManualCommit {
-		return nil
-	}
-	targets := s.confirmedPositions()
-	s.unlocked(func() { err = s.commit(ctx, targets) })
+	s.unlocked(func() {
+		if !s.config.ManualCommit {
+			err = s.commit(ctx, s.confirmedPositions)
+		} else if s.committing.acquire(ctx) == nil {
+			s.committing.release()
+		}
+	})
 	if err != nil {
 		s.client.log.warn("cannot commit offsets on close; the group will repeat records", "group", s.config.Group, "error", err)
 	}

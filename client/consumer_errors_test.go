@@ -24,6 +24,8 @@ type faultyBroker struct {
 	revoking      atomic.Bool  // the assignment is empty, and commits fail
 	groupGone     atomic.Bool  // until the next member joins
 	requests      atomic.Int64 // other than pings
+	committed     atomic.Int64 // in partition 0
+	commitDelay   time.Duration
 }
 
 func (b *faultyBroker) dial(context.Context, string, string) (net.Conn, error) {
@@ -70,14 +72,19 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 			response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000}
 		}
 	case wire.KindCommitV2:
+		var commit wire.GroupOffsetsV2
 		if b.revoking.Load() && b.requests.Load() < 1000 { // ends a loop without a delay
 			header.Code = wire.CodeNotCoordinator
+		} else if codec.Decode(request.body, &commit) == nil {
+			<-time.After(b.commitDelay)
+			b.committed.Store(commit.Positions[0].Offset)
+			response = &wire.PositionsV2{Offsets: wire.Positions{Positions: commit.Positions}, Epochs: commit.Epochs}
 		}
 	case wire.KindGroupSession:
 		response = &wire.GroupSession{TimeoutMillis: b.sessionMillis}
 	case wire.KindCommittedV2:
 		header.Code = wire.Code(b.committedCode.Load())
-		response = &wire.PositionsV2{Offsets: wire.Positions{Positions: []wire.Position{{}}}, Epochs: []int32{-1}}
+		response = &wire.PositionsV2{Offsets: wire.Positions{Positions: []wire.Position{{Offset: b.committed.Load()}}}, Epochs: []int32{-1}}
 	case wire.KindEpochEnd:
 		var check wire.EpochEndRequest
 		_ = codec.Decode(request.body, &check)

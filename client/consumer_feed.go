@@ -150,11 +150,12 @@ func (s *Consumer) suspend(c *cursor, err error) {
 	if fromFollower || !isReported(err) {
 		return
 	}
-	s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)})
+	err = &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)}
 	if !errors.Is(err, ErrOffsetOutOfRange) {
+		s.errs = append(s.errs, err)
 		return
 	}
-	c.skipped, s.hasSkipped = true, true
+	c.outOfRange = err
 	if s.config.Start == Latest() {
 		c.next = Position{atNearestEnd, c.next.value}
 	} else {

@@ -290,6 +290,15 @@ func restartsAtOffsetOutOfRange(f *fixture) {
 	f.wantNumbers(f.read(c, 1), 3, 4)
 	f.check(c.Close(f.ctx))
 	f.wantCommitted(f.topic, 3)
+
+	config.Group, config.Start = f.topic+"-accepting", client.AtOffset(0)
+	c = f.consumer(config)
+	f.wantPollErr(c, client.ErrOffsetOutOfRange)
+	if offset := c.Offsets()[f.first()]; offset != 3 {
+		f.Errorf("the consumer continues at offset %d, want 3", offset)
+	}
+	f.check(c.Commit(f.ctx))
+	f.wantCommitted(config.Group, 3)
 }
 
 func (f *fixture) work(ctx context.Context, config client.WorkerConfig, handler client.Handler) <-chan error {

@@ -103,6 +103,10 @@ func (s *Consumer) finishLookup(c *cursor, now time.Time) {
 	case c.next.kind == atCommitted:
 		s.applyCommitted(c, found)
 	default:
+		if c.outOfRange != nil {
+			s.errs = append(s.errs, c.outOfRange)
+			c.skipped, s.hasSkipped = true, true
+		}
 		c.moveTo(found.next.value)
 		if c.unstored {
 			s.noteGroupOffset(c, c.next.value)

@@ -37,6 +37,8 @@ type cursor struct {
 	sentOffset int64
 	// rewoundFrom is where the cursor was when a transaction was last aborted.
 	rewoundFrom int64
+	// outOfRange is reported when the new position is known, so that Commit can then accept the loss.
+	outOfRange  error
 	skipped     bool // ErrOffsetOutOfRange has moved it, which the application has not confirmed
 	unstored    bool // next is a start that has to be committed before reading begins
 	unannounced bool // OnAssigned has not returned for it
@@ -56,7 +58,7 @@ func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
 func (c *cursor) resolved() bool { return c.next.kind == atOffset }
 
 func (c *cursor) moveTo(offset int64) {
-	c.next, c.history, c.lookup = AtOffset(offset), epochHistory{}, nil
+	c.next, c.history, c.lookup, c.outOfRange = AtOffset(offset), epochHistory{}, nil, nil
 }
 
 func partitionsOf(cursors []*cursor) []TopicPartition {
