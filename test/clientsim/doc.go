@@ -5,6 +5,8 @@
 //	go test ./test/clientsim -args -seeds=1000 -first=0     # fresh seeds
 //	go test ./test/clientsim -v -count=20 -args -first=7    # one seed, with its trace
 //
+// With -failfast, the run stops at the first seed that fails.
+//
 // A seed fixes the plan but not the order in which goroutines run, so a failure may need several runs to repeat.
 // README.md lists the properties.
 package clientsim

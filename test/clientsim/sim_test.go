@@ -57,7 +57,11 @@ func TestRandomPrograms(t *testing.T) {
 		count = testenv.Volume(100, 1000)
 	}
 	began, ran, failed := time.Now(), 0, 0
+	failFast := flag.Lookup("test.failfast").Value.String() == "true"
 	for ; *duration == 0 && ran < count || time.Since(began) < *duration; ran++ {
+		if failFast && failed > 0 {
+			break
+		}
 		seed := first + uint64(ran)
 		w := simulate(t, seed)
 		if count == 1 && (len(w.findings) > 0 || testing.Verbose()) {
