@@ -42,7 +42,7 @@ var Rules = []Rule{
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, doc: "operating/disks.md#restored-disks", findings: withheldLogs},
 	{Kind: "records-unreadable", Severity: Critical, Unhealthy: true, doc: "operating/disks.md#missing-and-corrupt-records", findings: unreadableRecords},
 	remoteUnreadable,
-	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#a-missing-or-damaged-journal", findings: unprovenLogs},
+	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, doc: "operating/recovery.md#a-missing-or-corrupt-journal", findings: unprovenLogs},
 	logsLost,
 	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, doc: "operating/disks.md#when-a-disk-fails", problems: failedLogs},
 	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, doc: "operating/troubleshooting.md#nodes", fixes: unhealthyFixes,

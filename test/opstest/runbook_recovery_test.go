@@ -65,7 +65,7 @@ func TestRunbookMissingJournal(t *testing.T) {
 	}
 	must(t, n.Launch())
 	s.awaitRemedy("logs-unproven", "")
-	s.block("recovery.md#a-missing-or-damaged-journal", n).run("")
+	s.block("recovery.md#a-missing-or-corrupt-journal", n).run("")
 	must(t, errors.Join(n.Stop(), n.Start(t.Context())))
 	s.fill("orders", 1, 1)
 	s.expectRecords("orders", 6)
