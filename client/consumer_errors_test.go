@@ -75,7 +75,7 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		var commit wire.GroupOffsetsV2
 		if b.revoking.Load() && b.requests.Load() < 1000 { // ends a loop without a delay
 			header.Code = wire.CodeNotCoordinator
-		} else if codec.Decode(request.body, &commit) == nil {
+		} else if !b.groupGone.Load() && codec.Decode(request.body, &commit) == nil {
 			<-time.After(b.commitDelay)
 			b.committed.Store(commit.Positions[0].Offset)
 			response = &wire.PositionsV2{Offsets: wire.Positions{Positions: commit.Positions}, Epochs: commit.Epochs}
