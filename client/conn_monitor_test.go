@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,25 +105,52 @@ func TestCallsDoNotWaitBehindRecords(t *testing.T) {
 	})
 }
 
-// A program that offers more than the link carries gets timeouts for the excess, but the link stays useful. The jitter of
-// retries decides which uploads a deadline interrupts, so it carries about 55 to 70 % of its capacity. If the oldest
-// batches did not make way, that would be below 1 %.
+// A program that offers more than the link carries gets timeouts for the excess, but none before its time, and the link
+// stays useful. If new records did not wait for the backlog, it would carry less than 1 % of its capacity.
 func TestOverloadedLinkStillStoresRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &fakeNetwork{bytesPerSecond: 16_000, blocking: true}
 		c := n.connect(t, Config{})
 		p := n.producer(c, ProducerConfig{})
-		var before int64
-		for second := range 900 {
-			if second == 300 {
-				before = c.Stats().RecordsProduced
+		var early atomic.Int64
+		offerFor := func(duration time.Duration) {
+			for end := time.Now().Add(duration); time.Now().Before(end); <-time.After(time.Second) {
+				began := time.Now()
+				done := func(_ Result, err error) {
+					if err != nil && time.Since(began) < 118*time.Second {
+						early.Add(1)
+					}
+				}
+				for range 128 {
+					if err := p.ProduceAsync(t.Context(), Record{Topic: "t", Value: make([]byte, 1000)}, done); !errors.Is(err, ErrBufferFull) {
+						n.check(err)
+					}
+				}
 			}
-			n.send(p, 128, nil)
-			<-time.After(time.Second)
+		}
+		offerFor(5 * time.Minute)
+		before := c.Stats().RecordsProduced
+		offerFor(10 * time.Minute)
+		if early.Load() > 0 {
+			t.Errorf("%d records failed before DeliveryTimeout", early.Load())
 		}
 		if produced, capacity := c.Stats().RecordsProduced-before, int64(600*16); produced < capacity/3 {
 			t.Errorf("%d records were acknowledged over a link that carries %d", produced, capacity)
 		}
 		n.wantLogged(errLinkTooSlow.Error())
+	})
+}
+
+func TestOverloadEndsWithItsBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNetwork{bytesPerSecond: 16_000, blocking: true}
+		p := n.producer(n.connect(t, Config{}), ProducerConfig{ManualPartition: true, DeliveryTimeout: 5 * time.Second, MaxBlock: -1})
+		n.send(p, 200, nil)
+		n.wantErr(p.Flush(t.Context()), ErrTimeout, errLinkTooSlow.Error())
+		for range 2 { // the second time, the first records are still being uploaded
+			<-time.After(100 * time.Millisecond)
+			n.send(p, 10, nil)
+		}
+		n.check(p.Flush(t.Context()))
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	wire "ringlog/internal/nativewire"
 )
 
 type traceKey struct{}
@@ -132,5 +134,20 @@ func TestRecordStaysOnTheStackWithoutHooks(t *testing.T) {
 		if allocations > 0 {
 			t.Errorf("%v allocations per record", allocations)
 		}
+	})
+}
+
+// OnProduced must not count as the callback of a record whose batch was split, nor hide a callback that it has.
+func TestSplitBatchWithHookReportsFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNetwork)
+		c := n.connect(t, Config{Hooks: Hooks{OnProduced: func(context.Context, Record, Result, error) {}}})
+		p := n.producer(c, ProducerConfig{Linger: time.Second})
+		n.produceCode.Store(int32(wire.CodeTooLarge))
+		n.send(p, 3, func(Result, error) {})
+		n.check(p.Flush(t.Context()))
+		n.send(p, 3, func(Result, error) {})
+		n.send(p, 1, nil)
+		n.wantErr(p.Flush(t.Context()), ErrTooLarge, "")
 	})
 }

@@ -278,6 +278,9 @@ func (p *Producer) add(ctx context.Context, r *Record, to recipient) (*conn, err
 	if awaited {
 		to.waiter.index, b.waiters = len(b.callbacks), append(b.waiters, to.waiter)
 	}
+	if to.unwatched && to.callback != nil {
+		b.hookOnly = append(b.hookOnly, len(b.callbacks))
+	}
 	b.callbacks = append(b.callbacks, to.callback)
 	b.callsBack, b.unwatched = b.callsBack || to.callback != nil, b.unwatched || to.unwatched
 	b.bytes += bytes

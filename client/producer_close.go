@@ -133,7 +133,7 @@ func (p *Producer) finishSending(ctx context.Context, ifAborted error) {
 		}
 	}
 	p.mu.Lock()
-	p.closeErr, p.unreported = p.unreported, nil // an abort would clear it
+	p.closeErr, p.unreported = joinErrors(p.closeErr, p.unreported), nil // an abort would clear it
 	p.mu.Unlock()
 	if p.txn.coordinator != nil {
 		err = cmp.Or(p.AbortTransaction(ctx), ifAborted)

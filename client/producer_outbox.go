@@ -17,6 +17,7 @@ type batch struct {
 	builder   record.Builder
 	callbacks []func(Result, error) // one per record, which may be nil
 	waiters   []*waiter
+	hookOnly  []int // indexes of the callbacks that only run OnProduced
 	respond   responder
 	batchState
 }
@@ -44,6 +45,7 @@ var batches sync.Pool
 type outbox struct {
 	buffered    int      // bytes
 	blocked     []signal // of the calls that wait for space, oldest first
+	overloaded  bool     // a partition's backlog expires while it is being uploaded
 	created     uint64   // batches
 	settled     uint64   // batches that have a result
 	delivered   uint64   // batches whose callbacks have returned
@@ -94,13 +96,19 @@ func (b *batch) expired(now time.Time) bool {
 	return now.Sub(b.created) > b.partition.producer.config.DeliveryTimeout
 }
 
+// hasSpace counts the buffer as full while the link is overloaded. If the backlog kept growing, each batch would be sent
+// just before its deadline, and none would arrive in time.
+func (p *Producer) hasSpace(bytes int) bool {
+	return p.buffered+bytes <= p.config.BufferBytes && !p.overloaded
+}
+
 // awaitSpace admits callers in their order of arrival, so that small records cannot starve a large one. It releases the
 // lock while it waits.
 func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 	if p.closed {
 		return ErrClosed
 	}
-	if bytes == 0 || len(p.blocked) == 0 && p.buffered+bytes <= p.config.BufferBytes {
+	if bytes == 0 || len(p.blocked) == 0 && p.hasSpace(bytes) {
 		return nil
 	}
 	p.release()
@@ -112,7 +120,7 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 	}
 	turn, expired := newSignal(), time.After(p.config.MaxBlock)
 	p.blocked = append(p.blocked, turn)
-	for err == nil && (p.blocked[0] != turn || p.buffered+bytes > p.config.BufferBytes) {
+	for err == nil && (p.blocked[0] != turn || !p.hasSpace(bytes)) {
 		p.release()
 		p.mu.Unlock()
 		select {
@@ -261,6 +269,6 @@ func (p *Producer) retire(b *batch) {
 	}
 	p.mu.Unlock()
 	clear(b.callbacks)
-	b.callbacks, b.batchState = b.callbacks[:0], batchState{}
+	b.callbacks, b.hookOnly, b.batchState = b.callbacks[:0], b.hookOnly[:0], batchState{}
 	batches.Put(b)
 }

@@ -25,19 +25,18 @@ type partition struct {
 	id       wire.Partition
 	leader   string
 
-	queue      []*batch
-	sent       int // queue[:sent] were sent since the last rewind
-	inFlight   int
-	conn       *conn // of the batches in flight
-	pipelined  bool  // the last response was a success
-	lingering  bool  // the newest batch is held back
-	rewinding  bool
-	backoff    bool // wait for the first tick after retryAt
-	retryAt    time.Time
-	delay      backoff
-	lastErr    error
-	slow       bool // records without a key avoid it
-	overloaded int  // consecutive expiries of batches that were still being uploaded
+	queue     []*batch
+	sent      int // queue[:sent] were sent since the last rewind
+	inFlight  int
+	conn      *conn // of the batches in flight
+	pipelined bool  // the last response was a success
+	lingering bool  // the newest batch is held back
+	rewinding bool
+	backoff   bool // wait for the first tick after retryAt
+	retryAt   time.Time
+	delay     backoff
+	lastErr   error
+	slow      bool // records without a key avoid it
 
 	producerID int64
 	epoch      int16 // negative while it needs a new ID
@@ -177,7 +176,7 @@ func (p *partition) settle(b *batch, err error) {
 	p.rewinding, p.pipelined = p.rewinding || err != nil, err == nil
 	switch {
 	case err == nil:
-		b.done, p.lastErr, p.delay, p.overloaded = true, nil, backoff{}, 0
+		b.done, p.lastErr, p.delay = true, nil, backoff{}
 	case retriable(err) || errors.Is(err, ErrCorrupt): // the batch was corrupted on its way
 		p.backOff(err)
 		if p.lastErr == nil || !errors.Is(err, errAbandoned) { // that would hide the cause, such as a rejected password

@@ -68,11 +68,13 @@ func (p *Producer) tick(now time.Time) {
 		wakeWaiters(p.finished)
 	}
 	p.syncMetadata()
+	overloaded := false
 	for _, t := range p.topics {
 		queued := 0
 		for _, part := range t.partitions {
 			part.tick(now, t.deleted)
 			queued += len(part.queue)
+			overloaded = part.overloaded() || overloaded
 			if part.epoch < 0 && len(part.queue) > 0 && !p.renewing {
 				p.renewing = true
 				p.running.Go(p.renewID)
@@ -83,6 +85,18 @@ func (p *Producer) tick(now time.Time) {
 			p.forget(t)
 		}
 	}
+	if p.overloaded && !overloaded {
+		p.wakeBlocked()
+	}
+	p.overloaded = overloaded
+}
+
+// overloaded reports whether the backlog has outlasted DeliveryTimeout on a working link. That ends with the backlog.
+func (p *partition) overloaded() bool {
+	if p.lastErr == errLinkTooSlow && len(p.queue) == 0 {
+		p.lastErr = nil
+	}
+	return p.lastErr == errLinkTooSlow
 }
 
 // forget drops the state of a topic that has left the metadata. A transactional producer keeps its ID, so it needs the
@@ -106,7 +120,6 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	expired := p.queue[p.fillers()].expired(now)
 	switch {
 	case p.inFlight > 0 && expired && p.conn.uploading(now):
-		p.overloaded++
 		p.lastErr = errLinkTooSlow
 		p.conn.fail(errAbandoned)
 	case p.inFlight > 0 && (expired || p.leader != p.conn.address && !p.producer.mustKeep(p.conn)):
@@ -134,17 +147,11 @@ func (p *partition) expire(now time.Time) {
 	if p.lastErr != nil {
 		err = fmt.Errorf("%w (last error: %w)", err, p.lastErr)
 	}
-	// On a link that is overloaded for long, each batch would be sent just before its deadline, and none would arrive in
-	// time. The batches that are closest to it make way.
-	overloaded := p.overloaded > 0
-	if p.overloaded > 1 {
-		now, p.overloaded = now.Add(p.producer.config.DeliveryTimeout/2), 0
-	}
 	renumbers := p.queue[0].sequenced && p.producer.txn.coordinator == nil
-	fills := renumbers && !overloaded && slices.ContainsFunc(p.queue, func(b *batch) bool { return b.maybeStored && !b.done && !b.expired(now) })
+	fills := renumbers && slices.ContainsFunc(p.queue, func(b *batch) bool { return b.maybeStored && !b.done && !b.expired(now) })
 	var fillers []*batch
 	for _, b := range p.queue {
-		if b.expired(now) || overloaded && b.maybeStored {
+		if b.expired(now) {
 			if fills && !b.done {
 				fillers = append(fillers, b.newFiller())
 			}

@@ -50,6 +50,11 @@ func (p *partition) splitOldest() error {
 func (b *batch) slice(from, until int) (*batch, error) {
 	part := b.partition.producer.emptyBatch(b.batchState)
 	part.callbacks = append(part.callbacks, b.callbacks[from:until]...)
+	for _, index := range b.hookOnly {
+		if from <= index && index < until {
+			part.hookOnly = append(part.hookOnly, index-from)
+		}
+	}
 	source := b.builder.BuildUncompressed()
 	var reader record.Reader
 	reader.Reset(source)
@@ -81,5 +86,5 @@ func (b *batch) classifyRecipients() {
 			callbacks++
 		}
 	}
-	b.callsBack, b.unwatched = callbacks > 0, callbacks+len(b.waiters) < len(b.callbacks)
+	b.callsBack, b.unwatched = callbacks > 0, callbacks-len(b.hookOnly)+len(b.waiters) < len(b.callbacks)
 }

@@ -151,6 +151,8 @@ func (s *sender) callbackFor(next *send, admitLimit time.Duration) func(client.R
 		hang, s.hung = s.hang, true
 	}
 	panics, began, timeout := s.errs() && s.dice.chance(20), time.Now(), s.config.DeliveryTimeout
+	// A record expires with the first one of its batch, which takes more records for this long.
+	batchAge := max(s.config.Linger, 10*time.Millisecond) + timeout/128 + 50*time.Millisecond
 	outstanding.Add(1)
 	var calls atomic.Int32
 	return func(result client.Result, err error) {
@@ -160,7 +162,7 @@ func (s *sender) callbackFor(next *send, admitLimit time.Duration) func(client.R
 		if late := time.Since(due); late > 0 {
 			w.failf("timeout", "the callback of record %d of %s ran %v late, with %v", next.id, next.origin.name, late, err)
 		}
-		if errors.Is(err, client.ErrTimeout) && time.Since(began) < timeout/2 {
+		if errors.Is(err, client.ErrTimeout) && time.Since(began) < timeout-batchAge {
 			w.failf("early timeout", "record %d of %s timed out after %v of %v: %v", next.id, next.origin.name, time.Since(began), timeout, err)
 		}
 		w.checkError(next.origin.name, "a callback", err)
