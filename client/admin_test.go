@@ -39,7 +39,8 @@ func TestAdministration(t *testing.T) {
 	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
 	for name, run := range map[string]func(adminFixture){
 		"delete": adminFixture.deletes, "delete with a lost response": adminFixture.deletesOnce,
-		"describe": adminFixture.describes, "describe a classic group": adminFixture.describesClassic,
+		"delete a recreated topic": adminFixture.deletesWhatItFound,
+		"describe":                 adminFixture.describes, "describe a classic group": adminFixture.describesClassic,
 		"reset": adminFixture.resets, "rejected resets": adminFixture.rejectsResets, "concurrent changes": adminFixture.meetsChanges,
 		"open transaction": adminFixture.resetsInOpenTransaction, "queue": adminFixture.rejectsQueue,
 	} {
@@ -160,7 +161,10 @@ func (f adminFixture) deletesOnce() {
 
 	f.check(f.after(wire.KindDeleteTopic, func() error { return errors.Join(f.inHook(f.create()), lost) }).DeleteTopic(f.ctx, f.topic))
 	f.wantErr(f.create(), client.ErrTopicExists)
+}
 
+// deletesWhatItFound needs a single broker. In a cluster, a slow hook makes the client repeat its lookup elsewhere.
+func (f adminFixture) deletesWhatItFound() {
 	f.check(f.after(wire.KindPrepareDelete, f.recreate).DeleteTopic(f.ctx, f.topic))
 	f.wantErr(f.create(), client.ErrTopicExists)
 }

@@ -58,7 +58,7 @@ func (c *Client) createTopic(ctx context.Context, request *wire.CreateTopic) err
 }
 
 // DeleteTopic deletes a topic with its records and committed offsets. The error is ErrUnknownTopic if there is no
-// topic of that name when the call begins. Its retries never delete a topic that is created under that name later.
+// topic of that name. Once it has looked the name up, its retries never delete a later topic of that name.
 func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 	if err := checkTopicName(name); err != nil {
 		return err
