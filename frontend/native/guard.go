@@ -18,14 +18,13 @@ func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 	if err = new(wire.Codec).Decode(body, &request); err == nil && request.Mechanism != "" {
 		err = c.security.Begin(request.Mechanism)
 	}
-	if err != nil {
-		if len(c.security.Mechanisms()) > 0 && !c.security.NeedsSASL() { // a second login; Step ends the session for its own failures
-			c.conn.Close(err)
-		}
-		return nil, err
+	var token []byte
+	if err == nil {
+		token, _, err = c.security.Step(ctx, request.Token)
 	}
-	token, _, err := c.security.Step(ctx, request.Token)
-	if errors.Is(err, security.ErrRetryLogin) {
+	loggedIn := len(c.security.Mechanisms()) > 0 && !c.security.NeedsSASL()
+	sessionEnded := errors.Is(err, security.ErrAuthentication) // by Step, which leaves time for the response
+	if errors.Is(err, security.ErrRetryLogin) || err != nil && loggedIn && !sessionEnded {
 		c.conn.Close(err)
 	}
 	return &wire.Authenticate{Token: token}, err
@@ -45,8 +44,11 @@ func (c *call) authorize(request wire.Message) error {
 		return c.checkDeletion(q.Name)
 	case *wire.DeleteTopic:
 		return c.checkDeletion(q.Name)
-	case *wire.DescribeGroup: // the handler checks each topic
-		return s.Check(meta.OpDescribe, meta.ACLGroup, q.Group)
+	case *wire.DescribeGroup:
+		if c.header.Kind == wire.KindGroupSession { // a setting of the group, which Describe does not reveal
+			return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
+		}
+		return s.Check(meta.OpDescribe, meta.ACLGroup, q.Group) // the handler checks each topic
 	case *wire.QueueHeartbeat:
 		return s.CheckSubscription(q.Member.Group, q.Topics)
 	case *wire.Acquire: // the handler checks each topic

@@ -24,6 +24,9 @@ var (
 	errMalformed   = errors.New("malformed SASL message")
 	errPassword    = errors.New("unknown user or wrong password")
 	errImpersonate = errors.New("the authorization id or the earlier principal differs from the user")
+
+	// errPasswordReplaced lets the client retry, because the same password may have been stored again.
+	errPasswordReplaced = errors.New("the password was replaced during the login")
 )
 
 // step is the outcome of one SASL message.
@@ -112,7 +115,7 @@ func (s *Session) Step(ctx context.Context, message []byte) (response []byte, li
 func (s *Session) reject(began time.Time, user string, reason error) error {
 	s.auditFailure(user, reason)
 	time.Sleep(s.listener.FailureDelay - time.Since(began))
-	if errors.Is(reason, kerberos.ErrTransient) {
+	if errors.Is(reason, kerberos.ErrTransient) || errors.Is(reason, errPasswordReplaced) {
 		return ErrRetryLogin
 	}
 	if errors.Is(reason, kerberos.ErrNotMutual) {

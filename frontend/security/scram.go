@@ -161,6 +161,10 @@ func (s *Session) scramWithPassword(mechanism int8) exchange {
 		if result.stored = (storedCredential{result.user, mechanism}); err == nil && result.done && s.listener.authority.isWithdrawn(result.stored) {
 			err = errWithdrawn
 		}
+		// The proof matches the verifier of the first message, and a client that is logged in can delay it for any time.
+		if err == nil && result.done && untilDeleted.Err() == nil && credential(s.access(), result.user, mechanism).StoredKey != used.StoredKey {
+			err = errPasswordReplaced
+		}
 		return result, err
 	}
 }

@@ -220,8 +220,11 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindHeartbeatV2, &wire.HeartbeatV2{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
 		{wire.KindCommitV2, &wire.GroupOffsetsV2{}, rights{group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindCommittedV2, &wire.GroupOffsetsV2{}, rights{group: meta.OpDescribe, topic: meta.OpDescribe}, 0},
-		{wire.KindGroupSession, &wire.DescribeGroup{}, rights{group: meta.OpDescribe}, 0},
+		{wire.KindGroupSession, &wire.DescribeGroup{}, rights{group: meta.OpRead}, 0},
 		{wire.KindDescribeGroup, &wire.DescribeGroup{}, rights{group: meta.OpDescribe}, 0},
+		{wire.KindCreateTopicV2, &wire.CreateTopicV2{}, rights{topic: meta.OpCreate}, 0},
+		{wire.KindSession, &wire.Empty{}, rights{}, 0},
+		{wire.KindProgress, &wire.Progress{TimeoutMillis: 1000}, rights{}, 0},
 		{wire.KindPrepareDelete, &wire.PrepareDelete{}, rights{topic: meta.OpDelete}, 0},
 		{wire.KindDeleteTopic, &wire.DeleteTopic{}, rights{topic: meta.OpDelete}, 0}, // last, because it deletes the topic
 	} {
