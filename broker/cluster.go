@@ -23,6 +23,8 @@ type Cluster struct {
 	LeaseValid func() bool
 	// LeaseGeneration, if set, returns a number that changes before an expired lease becomes valid again. It must not block.
 	LeaseGeneration func() uint64
+	// ConfirmedImage, if set, returns an image with every change that the quorum has committed. It writes nothing.
+	ConfirmedImage func(context.Context) (*meta.Image, error)
 	// Doubted, which is optional, lists the logs that may be from another history than the quorum's, as after a restore.
 	Doubted []meta.LogID
 	// DoubtChanged, which is optional, keeps that list up to date for the next startup. It must not block.

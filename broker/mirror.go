@@ -199,6 +199,18 @@ func (b *Broker) MirrorOffsets(ctx context.Context, index uint64, requests []gro
 	return results, nil
 }
 
+// AwaitLatest is CatchUp without an entry in the metadata log, for client requests that no quota bounds.
+func (b *Broker) AwaitLatest(ctx context.Context) error {
+	if b.options.Cluster == nil || b.options.Cluster.ConfirmedImage == nil {
+		return b.CatchUp(ctx)
+	}
+	image, err := b.options.Cluster.ConfirmedImage(ctx)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrControlPlane, err)
+	}
+	return b.node.AwaitIndex(ctx, image.Index)
+}
+
 // CatchUp returns once this broker has carried out every metadata change that was committed before the call.
 func (b *Broker) CatchUp(ctx context.Context) error {
 	if b.options.Cluster == nil {

@@ -29,7 +29,7 @@ func (c *call) checkDeletion(topic string) error {
 }
 
 func (c *call) prepareDelete(ctx context.Context, request *wire.PrepareDelete) (wire.Message, error) {
-	if err := c.broker.CatchUp(ctx); err != nil {
+	if err := c.broker.AwaitLatest(ctx); err != nil {
 		return nil, err
 	}
 	topic, exists := c.broker.Image().Topic(request.Name)
@@ -40,7 +40,7 @@ func (c *call) prepareDelete(ctx context.Context, request *wire.PrepareDelete) (
 }
 
 func (c *call) deleteTopic(ctx context.Context, request *wire.DeleteTopic) (wire.Message, error) {
-	if err := c.broker.CatchUp(ctx); err != nil {
+	if err := c.broker.AwaitLatest(ctx); err != nil {
 		return nil, err
 	}
 	image := c.broker.Image()

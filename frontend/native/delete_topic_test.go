@@ -41,3 +41,19 @@ func TestLaggingBrokerDeletesANewTopic(t *testing.T) {
 		t.Errorf("DeleteTopic returned code %d, and a later PrepareDelete code %d", h.Code, code)
 	}
 }
+
+// controller_mutation_rate does not count a request that deletes nothing, so it must not write to the metadata log.
+func TestDeletingNothingWritesNoMetadata(t *testing.T) {
+	const rounds = 20
+	s := dial(t, ringlogtest.StartCluster(t, 3).Nodes[0].Native, encode(wire.KindHello, 0, hello))
+	var before, after wire.Metadata
+	s.call(wire.KindMetadata, &wire.MetadataRequest{}, &before)
+	for range rounds {
+		s.call(wire.KindPrepareDelete, &wire.PrepareDelete{Name: "missing"}, &wire.DeleteTopic{})
+		s.call(wire.KindDeleteTopic, &wire.DeleteTopic{Name: "missing"}, &wire.Changed{})
+	}
+	s.call(wire.KindMetadata, &wire.MetadataRequest{}, &after)
+	if written := after.Index - before.Index; written >= rounds { // the brokers may write a few entries themselves
+		t.Errorf("%d requests wrote %d metadata entries", 2*rounds, written)
+	}
+}
