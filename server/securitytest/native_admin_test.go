@@ -8,8 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	native "ringlog/client"
+	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )
 
@@ -57,5 +59,30 @@ func TestNativeClientAdministersWithinItsRights(t *testing.T) {
 	}
 	if entries := strings.Count(string(must(os.ReadFile(f.path("audit")))), `"operation":"DeleteTopics"`); entries != 2 {
 		t.Errorf("%d audit entries name the deletions, want 2", entries)
+	}
+}
+
+func TestNativeAdministrationRevealsNoHiddenTopic(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.grant(rights{group: meta.OpDescribe})
+	for _, topic := range []string{name, "missing"} {
+		for kind, request := range map[wire.Kind]wire.Message{
+			wire.KindPrepareDelete: &wire.PrepareDelete{Name: topic},
+			wire.KindDeleteTopic:   &wire.DeleteTopic{Name: topic, ID: [16]byte{1}},
+		} {
+			if h, _ := f.nativeCall(f.as("alice"), kind, request); h.Code != wire.CodeDenied {
+				t.Errorf("kind %d for topic %s: code %d", kind, topic, h.Code)
+			}
+		}
+	}
+
+	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr())
+	classic := f.client(f.sasl, f.as("admin"), kgo.ConsumerGroup(name), kgo.ConsumeTopics(name))
+	check(classic.CommitRecords(f.ctx, classic.PollFetches(f.ctx).Records()...))
+	var described wire.Group
+	check(f.connectAlice().call(wire.KindDescribeGroup, &wire.DescribeGroup{Group: name}, &described))
+	if len(described.Members) != 1 || len(described.Members[0].Assigned)+len(described.Topics) > 0 {
+		t.Errorf("a classic group that reads a hidden topic: %+v", described)
 	}
 }
