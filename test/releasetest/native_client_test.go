@@ -3,6 +3,7 @@ package releasetest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,10 +13,17 @@ import (
 	"ringlog/test/kit/ringlogtest"
 )
 
-// Transactions, a Linger and concurrent callers of Produce send ProduceMany, which 0.8.0 rejects.
-func TestProduceManyAgainstOlderBrokers(t *testing.T) {
+// Transactions, a Linger and concurrent callers of Produce send ProduceMany, which 0.8.0 rejects. Releases up to 0.9.0
+// also reject Progress and CreateTopicV2.
+func TestNativeClientAgainstOlderBrokers(t *testing.T) {
 	t.Parallel()
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstAtLevel5), Flags: []string{"--set", "transaction.state.log.num.partitions=1"}})
+	for _, release := range releases[slices.Index(releases, firstAtLevel5):] {
+		t.Run(release, func(t *testing.T) { testNativeClientAgainst(t, releasedBinary(t, release)) })
+	}
+}
+
+func testNativeClientAgainst(t *testing.T, binary string) {
+	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: binary, Flags: []string{"--set", "transaction.state.log.num.partitions=1"}})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c, err := client.Dial(ctx, client.Config{Brokers: []string{address}, RetryTimeout: 2 * time.Minute})
