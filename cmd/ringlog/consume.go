@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"time"
 
@@ -136,6 +137,9 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 		err = c.run(ctx, topics, from, until)
 	default:
 		err = explainNative(c.runNative(ctx, topics, from, until))
+	}
+	if errors.Is(err, errOutputBlocked) {
+		return err
 	}
 	c.reportTypeErrors()
 	return cmp.Or(c.explainEnd(ctx, err), c.searchFailure(), c.gapFailure(), c.incompleteOutput(from))

@@ -5,8 +5,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // unsyncableFile takes writes, and fails to fsync them.
@@ -34,4 +36,43 @@ func TestConsumeConfirmsNothingThatFsyncLost(t *testing.T) {
 		}
 	}
 	overBothProtocols(t, map[string]func(consumeSite){"group": into("--group"), "queue": into("--queue")})
+}
+
+// blockedOutput is a terminal whose output is suspended.
+type blockedOutput struct {
+	onWrite func()
+	resume  chan struct{}
+}
+
+func (o blockedOutput) Write(p []byte) (int, error) {
+	o.onWrite()
+	<-o.resume
+	return len(p), nil
+}
+
+func TestQueueWorkerEndsWhileItsOutputIsBlocked(t *testing.T) {
+	t.Parallel()
+	overBothProtocols(t, map[string]func(consumeSite){"queue": func(s consumeSite) {
+		if s.protocol == "" {
+			s.t.Skip("only the native worker prints on a goroutine of its own")
+		}
+		s.run(exitOK, "1\n", "produce TOPIC -p 0")
+		const line = "consume TOPIC -n 1 --queue TOPIC"
+		writing := make(chan struct{})
+		output := blockedOutput{sync.OnceFunc(func() { close(writing) }), make(chan struct{})}
+		defer close(output.resume)
+		interrupt, wait := s.start(output, line)
+		select {
+		case <-writing:
+		case <-time.After(patience):
+			s.t.Fatal("nothing was printed")
+		}
+		interrupt()
+		if code, complaint := wait(); code != exitFailed || !strings.Contains(complaint, errOutputBlocked.Error()) {
+			s.t.Fatalf("exit code %d: %s", code, complaint)
+		}
+		if printed, _ := s.run(exitOK, "", line); printed != "1\n" {
+			s.t.Errorf("the next run printed %q", printed)
+		}
+	}})
 }

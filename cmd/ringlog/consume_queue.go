@@ -29,6 +29,9 @@ const (
 	queueFetchWait = 50 * time.Millisecond
 )
 
+// errOutputBlocked ends a run whose handler is still printing. The state of the run belongs to that handler.
+var errOutputBlocked = errors.New("writing records: the output is blocked, so the record goes back to the queue")
+
 // runQueue is `ringlog consume --queue`. A record gets its verdict only after it was delivered.
 func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.Position) error {
 	switch {
@@ -228,13 +231,14 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	defer cluster.Close()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
-	var failed, rejected error
-	var warning sync.Mutex
+	var printing sync.Mutex // guards failed and the state of the run, because Work may return before its handler
+	var warning sync.Mutex  // guards rejected and doubt
+	var failed, rejected, doubt error
 	config := client.WorkerConfig{Group: c.queue, Topics: topics, OnError: func(err error) {
 		warning.Lock()
 		defer warning.Unlock()
 		if job, ok := errors.AsType[*client.JobError](err); ok && errors.Is(job, client.ErrUnconfirmed) {
-			c.doubt = c.unconfirmed(job)
+			doubt = c.unconfirmed(job)
 		} else if errors.Is(err, client.ErrAuthentication) && working.Err() == nil { // the worker would retry forever
 			rejected = client.ErrAuthentication
 			stop()
@@ -259,6 +263,8 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	}
 	var out kgo.Record
 	err = cluster.Work(working, config, func(_ context.Context, job client.Job) error {
+		printing.Lock()
+		defer printing.Unlock()
 		if failed == nil && !c.stopped() {
 			_, failed = c.deliver(ctx, []*kgo.Record{toKafkaRecord(job.Record, &out)}, func(int) {}) // the worker renews the locks
 			if failed != nil || c.wanted() == 0 {
@@ -270,5 +276,11 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	})
 	stop()
 	watchers.Wait()
+	if !printing.TryLock() { // and it stays locked, so that no handler can begin to print
+		return errOutputBlocked
+	}
+	warning.Lock()
+	defer warning.Unlock()
+	c.doubt = cmp.Or(doubt, c.doubt)
 	return cmp.Or(failed, rejected, err, ctx.Err())
 }
