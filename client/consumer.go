@@ -74,6 +74,7 @@ type Consumer struct {
 	beginClose context.CancelCauseFunc
 	closing    atomic.Bool
 	closed     chan struct{} // when Close has finished
+	closeErr   error         // set before closed
 
 	positions         atomic.Pointer[[]*progress]    // for Lag
 	contexts          atomic.Pointer[recordContexts] // for RecordContext
@@ -350,28 +351,37 @@ func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
 // gets the records of the last Poll again, unless Commit was called. A static member keeps its partitions until its
 // session expires. If ctx has already ended, Close takes up to 5 seconds.
 //
-// Close may be called repeatedly, and during Poll, which then returns ErrClosed.
+// Close may be called repeatedly, and during Poll, which then returns ErrClosed. A later call returns the result of the
+// first, also if Client.Close made that one.
 func (s *Consumer) Close(ctx context.Context) error {
 	if s.calledByCallback() {
 		return errInCallback
 	}
 	ctx, cancel := closingContext(ctx)
 	defer cancel()
-	if s.closing.Swap(true) {
-		select {
-		case <-s.closed:
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	if !s.closing.Swap(true) {
+		defer close(s.closed)
+		s.closeErr = s.close(ctx)
+		return s.closeErr
 	}
-	defer close(s.closed)
+	select {
+	case <-s.closed:
+		return s.closeErr
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (s *Consumer) close(ctx context.Context) error {
 	s.beginClose(ErrClosed)
 	defer s.conns.wait()
 	defer s.cancel(ErrClosed)
 	defer s.timer.Stop()
 	defer s.unwatchTopics()
 	if err := s.polling.acquire(ctx); err != nil {
+		if s.member != nil {
+			s.member.heartbeats.warnOfFailedLeave(err)
+		}
 		return fmt.Errorf("cannot leave the group while Poll waits for a callback: %w", err)
 	}
 	s.state.lock()

@@ -6,10 +6,15 @@ package client
 //
 // Commits take turns, and each keeps its turn while it retries. A broker serves the requests of a connection
 // concurrently, so a commit also waits for the response to one whose caller has given up.
+//
+// An offset past the end of the log would skip the records that arrive later. Commit and CommitOffsets therefore look
+// the end up, during their turn, for each offset that the consumer does not know to be in the log.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,22 +36,34 @@ func (s *Consumer) Commit(ctx context.Context) error {
 	return s.commitChosen(ctx, func() (commitTargets, error) {
 		// The application has not seen, or not accepted, the error about the skipped records.
 		return s.positionsToCommit(len(s.errs) == 0 && !s.rewoundForClose), nil
-	})
+	}, s.noteRequestedCommit)
 }
 
 // CommitOffsets stores, for assigned partitions, the offset of the next record that the group has to process. Without
 // ManualCommit, the next Poll still confirms the remaining records. If a partition is not assigned, nothing is committed.
+// The same holds for an offset past the end of the log, which gives ErrOffsetOutOfRange. If a topic has been deleted
+// since the last Poll, the other offsets are committed and the error is ErrUnknownTopic.
 //
 // Any goroutine may call it, also during Poll. Commits take effect in the order of the calls.
 func (s *Consumer) CommitOffsets(ctx context.Context, offsets map[TopicPartition]int64) error {
-	return s.commitChosen(ctx, func() (commitTargets, error) {
+	var passedOver error
+	note := func(targets commitTargets) {
+		s.noteRequestedCommit(targets)
+		for c, offset := range targets {
+			if c.passedOver {
+				cause := s.client.metadata.current.Load().whyMissing(c.Topic)
+				passedOver = &PartitionError{c.TopicPartition, fmt.Errorf("cannot commit offset %d: %w", offset, cause)}
+			}
+		}
+	}
+	err := s.commitChosen(ctx, func() (commitTargets, error) {
 		targets := make(commitTargets, len(offsets))
 		for _, c := range s.cursors {
 			offset, ok := offsets[c.TopicPartition]
 			if offset < 0 {
 				return nil, &PartitionError{c.TopicPartition, fmt.Errorf("%w: cannot commit the negative offset %d", ErrInvalidRequest, offset)}
 			}
-			if ok && c.recreated && (!c.resolved() || offset > c.next.value) {
+			if ok && c.recreated && !c.hasReached(offset) {
 				return nil, &PartitionError{c.TopicPartition, fmt.Errorf("%w: offset %d belongs to a deleted topic of that name", ErrNotAssigned, offset)}
 			}
 			if ok {
@@ -57,10 +74,45 @@ func (s *Consumer) CommitOffsets(ctx context.Context, offsets map[TopicPartition
 			return nil, ErrNotAssigned
 		}
 		return targets, nil
-	})
+	}, note)
+	return cmp.Or(err, passedOver)
 }
 
-func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTargets, error)) error {
+// hasReached reports whether offset is at or before the cursor's position, or one that it has read up to.
+func (c *cursor) hasReached(offset int64) bool {
+	return offset <= c.readUntil || c.resolved() && offset <= c.next.value
+}
+
+// mayBePastEnd does not trust a position that Seek has set, because Seek takes any offset.
+func (c *cursor) mayBePastEnd(offset int64) bool {
+	return offset > c.readUntil && offset != c.committed && (c.sought || !c.hasReached(offset))
+}
+
+// checkEnds makes one attempt to compare offsets with the high watermarks. It leaves out deleted topics.
+func (s *Consumer) checkEnds(ctx context.Context, targets commitTargets) error {
+	if len(targets) == 0 {
+		return nil
+	}
+	view, offsets := s.client.metadata.current.Load(), commitTargets{}
+	for c, offset := range targets {
+		if view.topicByID(c.id.Topic) != nil {
+			offsets[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: Latest()}] = offset
+		}
+	}
+	for ends := range slices.Chunk(slices.Collect(maps.Keys(offsets)), startPartitionsMax) {
+		if err := s.client.resolveWith(ctx, wire.ReadUncommitted, ends); err != nil {
+			return err
+		}
+	}
+	for end, offset := range offsets {
+		if offset > end.next.value {
+			return &PartitionError{end.TopicPartition, fmt.Errorf("%w: cannot commit offset %d, because the log ends at %d", ErrOffsetOutOfRange, offset, end.next.value)}
+		}
+	}
+	return nil
+}
+
+func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTargets, error), note func(commitTargets)) error {
 	if s.member == nil {
 		return errCommitWithoutGroup
 	}
@@ -71,24 +123,34 @@ func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTarget
 		return err
 	}
 	targets, err := choose()
+	unchecked := commitTargets{}
+	for c, offset := range targets {
+		if c.mayBePastEnd(offset) {
+			unchecked[c] = offset
+		}
+	}
 	s.state.release()
 	if err != nil {
 		return err
 	}
-	return s.commit(ctx, func() commitTargets { return targets })
+	return s.commit(ctx, func(ctx context.Context) error {
+		if err := s.checkEnds(ctx, unchecked); err != nil {
+			s.client.counters.commitFailures.Add(1)
+			return err
+		}
+		return s.commitOnce(ctx, func() commitTargets { return targets }, note)
+	})
 }
 
 // commit waits for its turn and retries. REQUIRES: s.state is not held.
-func (s *Consumer) commit(ctx context.Context, choose func() commitTargets) error {
+func (s *Consumer) commit(ctx context.Context, attempt func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.client.config.RetryTimeout+callbackGrace, ErrTimeout) // retry ends first, and names the cause
 	defer cancel()
 	if err := s.committing.acquire(ctx); err != nil {
 		return err
 	}
 	defer s.committing.release()
-	return s.client.retry(ctx, func(ctx context.Context) error {
-		return s.commitOnce(ctx, choose, s.noteRequestedCommit)
-	})
+	return s.client.retry(ctx, attempt)
 }
 
 // commitOnce makes one attempt. It calls choose before it, and note after a success, both with s.state.
@@ -133,10 +195,11 @@ func (s *Consumer) prepareCommit(ctx context.Context, targets commitTargets) (id
 		}
 		// A deleted topic needs no offset. A denied one fails the commit, unless only the pattern selected it.
 		subscribed := view.topicByID(c.id.Topic) != nil || s.named(c) && view.isDenied(c.Topic)
-		if offset != c.committed && subscribed {
+		if (offset != c.committed || c.passedOver) && subscribed {
 			changed = append(changed, &cursor{TopicPartition: c.TopicPartition, id: c.id, next: AtOffset(offset), history: c.historyBefore(offset)})
 			c.committed = -1 // unknown if the request fails
 		}
+		c.passedOver = !subscribed
 		if c.next.value < c.rewoundFrom && offset > c.next.value {
 			return identity, nil, &PartitionError{c.TopicPartition, errPastRewind}
 		}
@@ -188,7 +251,9 @@ func (s *Consumer) noteCommitted(targets commitTargets) {
 func (s *Consumer) commitInClose(ctx context.Context) (err error) {
 	s.unlocked(func() {
 		if !s.config.ManualCommit {
-			err = s.commit(ctx, s.confirmedPositions)
+			err = s.commit(ctx, func(ctx context.Context) error {
+				return s.commitOnce(ctx, s.confirmedPositions, s.noteRequestedCommit)
+			})
 		} else if s.committing.acquire(ctx) == nil {
 			s.committing.release()
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	wire "ringlog/internal/nativewire"
 )
 
 // A signal handler closes the client while the polling goroutine commits its last records.
@@ -52,4 +54,66 @@ func TestCommitOutdatesALookup(t *testing.T) {
 			pollFor(t, s, time.Second, nil)
 		}
 	})
+}
+
+func TestCommitStaysInTheLog(t *testing.T) {
+	withFaultyBroker(t, ConsumerConfig{Group: "g", ManualCommit: true, MaxPollRecords: 1}, func(*faultyBroker) {}, func(t *testing.T, b *faultyBroker, s *Consumer) {
+		for range 2 {
+			if _, err := s.Poll(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		at := TopicPartition{Topic: "t"}
+		for _, step := range []struct {
+			seek, offset        int64
+			err                 error
+			committed, listings int64
+		}{
+			{offset: 2, committed: 2},
+			{offset: 4, err: ErrOffsetOutOfRange, committed: 2, listings: 1},
+			{offset: 3, committed: 3, listings: 1},
+			{seek: 1, offset: 2, committed: 2},
+			{seek: 5, offset: 5, err: ErrOffsetOutOfRange, committed: 2, listings: 1},
+		} {
+			if step.seek > 0 {
+				if err := s.Seek(t.Context(), at, AtOffset(step.seek)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			err := s.CommitOffsets(t.Context(), map[TopicPartition]int64{at: step.offset})
+			if listings := b.listings.Swap(0); !errors.Is(err, step.err) || b.committed.Load() != step.committed || listings != step.listings {
+				t.Errorf("%+v: error %v, offset %d, %d lookups", step, err, b.committed.Load(), listings)
+			}
+		}
+		if err := s.Commit(t.Context()); !errors.Is(err, ErrOffsetOutOfRange) {
+			t.Errorf("Commit after a Seek past the end gave %v", err)
+		}
+	})
+}
+
+func TestCloseReturnsTheFailureOfClientClose(t *testing.T) {
+	withFaultyBroker(t, ConsumerConfig{Group: "g"}, func(*faultyBroker) {}, func(t *testing.T, b *faultyBroker, s *Consumer) {
+		pollFor(t, s, time.Second, nil)
+		b.revoking.Store(true)
+		s.client.Close()
+		if first, second := s.Close(t.Context()), s.Close(t.Context()); first == nil || second != first {
+			t.Errorf("got errors %v and %v", first, second)
+		}
+	})
+}
+
+func TestFailedLeaveIsLogged(t *testing.T) {
+	for _, test := range []struct {
+		join, leave wire.Code
+		warnings    int64
+	}{{}, {0, wire.CodeMemberFenced, 0}, {wire.CodeDenied, wire.CodeDenied, 0}, {0, wire.CodeDenied, 1}, {0, wire.CodeNotCoordinator, 1}} {
+		prepare := func(b *faultyBroker) { b.heartbeatCode.Store(int32(test.join)) }
+		withFaultyBroker(t, ConsumerConfig{Group: "g", ManualCommit: true}, prepare, func(t *testing.T, b *faultyBroker, s *Consumer) {
+			synctest.Wait()
+			b.heartbeatCode.Store(int32(test.leave))
+			if err := s.Close(t.Context()); err != nil || s.client.log.count.Load() != test.warnings {
+				t.Errorf("%+v: error %v, %d warnings", test, err, s.client.log.count.Load())
+			}
+		})
+	}
 }

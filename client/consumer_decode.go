@@ -117,6 +117,7 @@ func (s *Consumer) nextBatch() {
 // pass moves the cursor past a batch, whose last records compaction may have removed.
 func (d *decoder) pass(batch record.Batch) {
 	d.cursor.next.value, d.batch = max(d.cursor.next.value, batch.LastOffset()+1), nil
+	d.cursor.readUntil = max(d.cursor.readUntil, batch.LastOffset()+1)
 }
 
 func (s *Consumer) readRecords() {
@@ -147,6 +148,7 @@ func (s *Consumer) emit(r *record.Record, compressed bool) {
 		d.cursor.polled, d.cursor.firstPolled = true, r.Offset
 	}
 	d.cursor.next.value = r.Offset + 1
+	d.cursor.readUntil = max(d.cursor.readUntil, r.Offset+1)
 	out := d.memory.addRecord()
 	out.Topic, out.Partition, out.Offset, out.Timestamp = d.cursor.Topic, d.cursor.Partition, r.Offset, time.UnixMilli(r.Timestamp)
 	out.AppendTime = d.batch.LogAppendTime()

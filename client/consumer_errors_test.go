@@ -25,6 +25,7 @@ type faultyBroker struct {
 	groupGone     atomic.Bool  // until the next member joins
 	requests      atomic.Int64 // other than pings
 	committed     atomic.Int64 // in partition 0
+	listings      atomic.Int64 // ListOffsets requests
 	commitDelay   time.Duration
 }
 
@@ -80,6 +81,17 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 			b.committed.Store(commit.Positions[0].Offset)
 			response = &wire.PositionsV2{Offsets: wire.Positions{Positions: commit.Positions}, Epochs: commit.Epochs}
 		}
+	case wire.KindListOffsets:
+		var list wire.ListOffsets
+		_ = codec.Decode(request.body, &list)
+		b.listings.Add(1)
+		for i, p := range list.Positions {
+			list.Positions[i].Offset = 0
+			if p.Offset == Latest().timestamp() {
+				list.Positions[i].Offset = 3
+			}
+		}
+		response = &wire.Positions{Positions: list.Positions}
 	case wire.KindGroupSession:
 		response = &wire.GroupSession{TimeoutMillis: b.sessionMillis}
 	case wire.KindCommittedV2:

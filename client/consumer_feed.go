@@ -155,7 +155,7 @@ func (s *Consumer) suspend(c *cursor, err error) {
 		s.errs = append(s.errs, err)
 		return
 	}
-	c.outOfRange = err
+	c.outOfRange, c.readUntil = err, 0
 	if s.config.Start == Latest() {
 		c.next = Position{atNearestEnd, c.next.value}
 	} else {

@@ -263,8 +263,16 @@ func followsRecreatedTopic(f *fixture) {
 	f.wantErr(f.commitAt(f.ctx, plain, 5), client.ErrNotAssigned)
 	f.sendTo(f.first(), 10, 20)
 	f.wantNumbers(f.read(plain, 10), 10, 20)
+	f.check(plain.Seek(f.ctx, f.first(), client.Earliest()))
+	f.check(f.commitAt(f.ctx, plain, 10))
+	f.wantCommitted(f.topic, 10)
+	f.wantErr(f.commitAt(f.ctx, seeking, 4), client.ErrUnknownTopic) // it has not polled since the deletion
+	f.check(seeking.Commit(f.ctx))
+	f.wantCommitted(f.topic+"-seeking", -1)
 	f.wantPollErr(seeking, client.ErrUnknownTopic)
 	f.wantNumbers(f.read(seeking, 10), 10, 20)
+	f.sendTo(f.first(), 20, 22)
+	f.wantErr(f.commitAt(f.ctx, plain, 11), client.ErrNotAssigned)
 }
 
 func restartsAtOffsetOutOfRange(f *fixture) {

@@ -122,6 +122,7 @@ func (s *Consumer) finishCheck(c *cursor) {
 func (s *Consumer) diverge(c *cursor, shared int64) {
 	s.errs = append(s.errs, &PartitionError{c.TopicPartition, &DivergenceError{Offset: shared, Position: c.next.value}})
 	c.moveTo(shared)
+	c.readUntil = min(c.readUntil, shared)
 	c.firstPolled, c.rewoundFrom = min(c.firstPolled, shared), 0
 }
 

@@ -24,6 +24,8 @@ type cursor struct {
 	route     route
 	// leaderUntil is how long the partition is read from its leader, after a follower has failed.
 	leaderUntil time.Time
+	// readUntil is the furthest position that reading has reached. A Seek leaves it, and a loss of records lowers it.
+	readUntil int64
 	// polled says that Poll has returned records, from firstPolled on, since the last transaction ended.
 	polled      bool
 	firstPolled int64
@@ -43,6 +45,7 @@ type cursor struct {
 	unstored    bool // next is a start that has to be committed before reading begins
 	unannounced bool // OnAssigned has not returned for it
 	recreated   bool // the member has read an earlier topic of that name
+	passedOver  bool // the last commit did not send its offset, because the topic was deleted or hidden
 	revoked     bool // the member no longer has it
 
 	progress    *progress // nil until the position is first known

@@ -6,6 +6,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -18,9 +20,12 @@ const leaveRetryMax = 3 * time.Second
 type heartbeats struct {
 	to       *coordinator
 	inFlight waitLock
+	joined   *atomic.Bool // a heartbeat has succeeded
 }
 
-func newHeartbeats(to *coordinator) heartbeats { return heartbeats{to, newWaitLock()} }
+func newHeartbeats(to *coordinator) heartbeats {
+	return heartbeats{to, newWaitLock(), new(atomic.Bool)}
+}
 
 // send makes one attempt. The request may still be in use when it returns.
 func (h heartbeats) send(ctx context.Context, kind wire.Kind, request wire.Message) (*wire.Assignment, error) {
@@ -32,11 +37,12 @@ func (h heartbeats) send(ctx context.Context, kind wire.Kind, request wire.Messa
 	if err != nil {
 		return nil, err
 	}
+	h.joined.Store(true)
 	return response, nil
 }
 
 // leave sends the last heartbeat. It is best effort: the session timeout removes the member otherwise.
-func (h heartbeats) leave(ctx context.Context, kind wire.Kind, request wire.Message) {
+func (h heartbeats) leave(ctx context.Context, kind wire.Kind, request wire.Message) error {
 	client := h.to.client
 	ctx, cancel := context.WithTimeout(ctx, client.config.BrokerTimeout)
 	defer cancel()
@@ -45,7 +51,16 @@ func (h heartbeats) leave(ctx context.Context, kind wire.Kind, request wire.Mess
 		_, err := h.send(ctx, kind, request)
 		late := !retries.since.IsZero() && time.Since(began) > leaveRetryMax // a slow first attempt still gets a second one
 		if !retriable(err) || late || !client.metadata.awaitRetry(ctx, &retries, err) {
-			return
+			return err
 		}
+	}
+}
+
+// warnOfFailedLeave takes the result of leave. It is silent if the group has removed the member, or never admitted it.
+func (h heartbeats) warnOfFailedLeave(err error) {
+	code, coded := errors.AsType[wire.Code](err)
+	neverAdmitted := coded && !code.Retriable() && !h.joined.Load()
+	if err != nil && !errors.Is(err, ErrFenced) && !neverAdmitted {
+		h.to.client.log.warn("cannot leave the group; the member's partitions wait for the session timeout", "group", h.to.group, "error", err)
 	}
 }

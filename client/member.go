@@ -113,7 +113,9 @@ func (m *member) run(ctx context.Context) {
 		case time.Since(polled) > m.consumer.config.MaxPollInterval:
 			m.warnOfSlowPoll()
 			m.apply(nil, ErrFenced)
-			m.leave(ctx, leaveEpoch)
+			if err := m.leave(ctx, leaveEpoch); ctx.Err() == nil { // otherwise close tries again
+				m.heartbeats.warnOfFailedLeave(err)
+			}
 		default:
 			response, err := m.heartbeat(ctx, identity)
 			if ctx.Err() != nil {
@@ -237,20 +239,21 @@ func (m *member) apply(response *wire.Assignment, err error) time.Duration {
 	return retryBackoff
 }
 
-func (m *member) leave(ctx context.Context, epoch int32) {
+func (m *member) leave(ctx context.Context, epoch int32) error {
 	kind, request := m.heartbeatRequest(wire.Member{Group: m.coordinator.group, ID: m.id, Epoch: epoch})
-	m.heartbeats.leave(ctx, kind, request)
+	return m.heartbeats.leave(ctx, kind, request)
 }
 
 func (m *member) close(ctx context.Context) {
 	m.stop()
 	m.running.Wait()
-	if m.consumer.ctx.Err() != nil {
-		return
-	}
+	epoch := int32(leaveEpoch)
 	if m.consumer.config.InstanceID != "" {
-		m.leave(ctx, staticLeaveEpoch)
-	} else {
-		m.leave(ctx, leaveEpoch)
+		epoch = staticLeaveEpoch
 	}
+	err := context.Cause(m.consumer.ctx)
+	if err == nil {
+		err = m.leave(ctx, epoch)
+	}
+	m.heartbeats.warnOfFailedLeave(err)
 }

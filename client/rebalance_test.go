@@ -65,6 +65,10 @@ func commitsWhenRevoked(f *fixture) {
 func commitsDuringRebalance(f *fixture) {
 	first := f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true})
 	f.pollUntil(first, func() bool { return len(first.Offsets()) == 2 })
+	for _, p := range first.Assignment() {
+		f.check(first.Pause(p))
+		f.sendTo(p, 0, 2)
+	}
 	var committers sync.WaitGroup
 	defer committers.Wait()
 	ctx, stop := context.WithCancel(f.ctx)

@@ -128,8 +128,8 @@ func warnsOfFailedClose(f *logFixture) {
 	ctx, cancel := context.WithTimeout(f.ctx, 100*time.Millisecond)
 	defer cancel()
 	f.wantErr(c.Close(ctx), context.DeadlineExceeded)
-	f.awaitLog("cannot commit offsets on close")
-	f.check(c.Close(f.ctx))
+	f.awaitLog("cannot commit offsets on close", "cannot leave the group")
+	f.wantErr(c.Close(f.ctx), context.DeadlineExceeded)
 }
 
 func warnsOfWorker(f *logFixture) {
@@ -162,4 +162,6 @@ func warnsOfWorker(f *logFixture) {
 	if stats := c.Stats(); stats.JobsFailed == 0 || stats.JobsSucceeded == 0 {
 		f.Errorf("stats are %+v", stats)
 	}
+	c.Close()
+	f.awaitLog("cannot leave the group")
 }

@@ -36,6 +36,7 @@ type WorkerConfig struct {
 	// that many jobs share one fsync. If it fails, Work returns its error and the unsent jobs are retried.
 	// It runs concurrently with handlers, also with a Concurrency of 1, so a buffer that they share needs a mutex.
 	// While a call has taken more than a third of the lock duration, the worker locks no more jobs.
+	// After StopTimeout, Work waits a second for a call, and then returns ErrTimeout.
 	Flush func() error
 	// OnError receives the errors that Work survives, such as an unconfirmed result, after which a job may be
 	// delivered again. It may be called concurrently. By default they go to Config.Logger, as they do while a call
@@ -200,7 +201,7 @@ func (w *worker) heartbeat() (leave func()) {
 		}
 	}
 	request.Member.Epoch = leaveEpoch
-	return func() { beats.leave(w.conns.ctx, wire.KindQueueHeartbeat, &request) }
+	return func() { beats.warnOfFailedLeave(beats.leave(w.conns.ctx, wire.KindQueueHeartbeat, &request)) }
 }
 
 // checkLeaders reports an assigned partition that stays without a leader, and so without a feed.

@@ -12,6 +12,7 @@ import (
 var errFlushOverdue = fmt.Errorf("%w: WorkerConfig.Flush has not returned", ErrTimeout)
 
 // flush calls WorkerConfig.Flush, one call at a time. After the given time, the worker stops locking jobs until it returns.
+// Like a handler, a call has handlerGrace once StopTimeout has passed.
 func (w *worker) flush(overdue time.Duration) error {
 	if w.config.Flush == nil {
 		return nil
@@ -22,12 +23,18 @@ func (w *worker) flush(overdue time.Duration) error {
 		return w.flushErr
 	}
 	done := startGuarded(w.config.Flush)
-	returned, err := w.awaitCallback(done, overdue)
-	if !returned && w.conns.ctx.Err() == nil {
+	waiting, giveUp := context.WithCancel(w.conns.ctx)
+	defer giveUp()
+	defer context.AfterFunc(w.handling, func() {
+		pause(waiting, handlerGrace)
+		giveUp()
+	})()
+	returned, err := awaitWithin(waiting, done, overdue)
+	if !returned && waiting.Err() == nil {
 		w.setFlushOverdue(true)
 		defer w.setFlushOverdue(false)
 		w.report(errFlushOverdue)
-		returned, err = awaitGuarded(w.conns.ctx, done)
+		returned, err = awaitGuarded(waiting, done)
 	}
 	if !returned {
 		err = errFlushOverdue
@@ -57,7 +64,7 @@ func (w *worker) callOnError(reported error) {
 			w.client.log.warn("worker's OnError panicked", "queue", w.config.Group, "error", err)
 		}
 	}
-	returned, err := w.awaitCallback(done, w.client.config.BrokerTimeout)
+	returned, err := awaitWithin(w.conns.ctx, done, w.client.config.BrokerTimeout)
 	logPanic(err)
 	if !returned {
 		w.overdueOnErrors.Add(1)
@@ -68,9 +75,9 @@ func (w *worker) callOnError(reported error) {
 	}
 }
 
-// awaitCallback waits until the limit, or until the worker has given up its connections.
-func (w *worker) awaitCallback(done <-chan error, limit time.Duration) (returned bool, err error) {
-	ctx, cancel := context.WithTimeout(w.conns.ctx, limit)
+// awaitWithin is awaitGuarded with a time limit.
+func awaitWithin(ctx context.Context, done <-chan error, limit time.Duration) (returned bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return awaitGuarded(ctx, done)
 }

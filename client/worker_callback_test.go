@@ -20,6 +20,7 @@ func offlineWorker(t *testing.T, config WorkerConfig) (w *worker, disconnect con
 	w.routes = map[string][]wire.Partition{"broker": {{}}}
 	w.conns.ctx, disconnect = context.WithCancel(t.Context())
 	w.stopping, w.stop = context.WithCancelCause(t.Context())
+	w.handling = t.Context()
 	return w, disconnect
 }
 
@@ -45,6 +46,23 @@ func TestWorkerLocksNoJobsWhileFlushHangs(t *testing.T) {
 			t.Fatalf("a Flush that outlasts the worker gave %v, and Work gives %v", err, w.failure)
 		}
 	})
+}
+
+func TestFlushIsBoundLikeAHandler(t *testing.T) {
+	for duration, want := range map[time.Duration]error{handlerGrace / 2: nil, 2 * handlerGrace: ErrTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			w, _ := offlineWorker(t, WorkerConfig{Flush: func() error {
+				pause(t.Context(), time.Second+duration)
+				return nil
+			}})
+			var abort context.CancelFunc
+			w.handling, abort = context.WithTimeout(t.Context(), time.Second)
+			defer abort()
+			if err := w.flush(time.Minute); !errors.Is(err, want) || !errors.Is(w.failure, want) {
+				t.Errorf("a Flush that ends %v after StopTimeout gave %v, and Work gives %v", duration, err, w.failure)
+			}
+		})
+	}
 }
 
 func TestWorkerLogsWhileOnErrorHangs(t *testing.T) {

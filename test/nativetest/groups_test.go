@@ -332,6 +332,7 @@ func abandonedCommitDoesNotOvertake(f *fixture) {
 	f.create(1)
 	c := f.member(client.ConsumerConfig{ManualCommit: true})
 	f.awaitShares(1, c)
+	f.store(0, 0, 60)
 	for offset := int64(1); offset < 60; offset += 2 {
 		ctx, abandon := context.WithCancel(f.ctx)
 		f.pairRequests(wire.KindCommitV2, abandon)
