@@ -64,7 +64,8 @@ type cluster struct {
 	disks        [nodesMax]*crash.Disk
 	nodes        [nodesMax]atomic.Pointer[node] // nil while down
 	tamperings   tamperings
-	requests     gate // holds back the requests of all clients
+	lowerLimit   atomic.Int64 // the max.message.bytes that bulkTopic gets with the first larger request, or 0
+	requests     gate         // holds back the requests of all clients
 
 	mu        sync.Mutex
 	image     *meta.Image

@@ -64,9 +64,10 @@ func (a *actor) newReceiver(config client.ConsumerConfig) *receiver {
 func (c *receiver) poll() ([]delivery, error) {
 	var records []client.Record
 	b := bounds{limit: never, deadline: c.pollTimeout, afterDeadline: time.Second, afterCancel: time.Second}
-	callbacks := c.callbacks.Load()
+	callbacks, began := c.callbacks.Load(), time.Now()
+	withoutCallback := func() bool { return callbacks%2 == 0 && callbacks == c.callbacks.Load() }
 	b.extra = func() time.Duration { // a callback ignores the deadline, and gets some time after a cancellation
-		if callbacks%2 == 0 && callbacks == c.callbacks.Load() {
+		if withoutCallback() {
 			return 0
 		}
 		return c.config.MaxPollInterval + closeGrace
@@ -78,7 +79,25 @@ func (c *receiver) poll() ([]delivery, error) {
 	if (err == nil) == (len(records) == 0) || c.config.MaxPollRecords > 0 && len(records) > c.config.MaxPollRecords {
 		c.world.failf("wrong result", "Poll of %s returned %d records and the error %v", c.name, len(records), err)
 	}
+	if errors.Is(err, client.ErrInvalidRequest) {
+		c.world.failf("wrong error", "Poll of %s was called correctly, and returned %v", c.name, err)
+	}
+	if withoutCallback() && (err == nil || errors.Is(err, context.DeadlineExceeded)) {
+		c.checkSession(began)
+	}
 	return c.world.ledger.receive(c.name, records...), err
+}
+
+// checkSession follows a Poll, which must give up the partitions if the coordinator may have given them to another member.
+func (c *receiver) checkSession(began time.Time) {
+	const sessionTimeout = 45 * time.Second
+	last := c.manners.heartbeat.Load()
+	if c.config.Group == "" || last == nil || began.Sub(*last) <= sessionTimeout+slack {
+		return
+	}
+	if kept := c.consumer.Assignment(); len(kept) > 0 {
+		c.world.failf("two owners", "%s still has %v, %v after its last heartbeat", c.name, kept, began.Sub(*last))
+	}
 }
 
 // receive identifies records, and checks at the end that each is committed where the reader was told it is.

@@ -33,7 +33,7 @@ var (
 	routineEvents = []fault{(*world).moveLeaders, (*world).moveLeaders, (*world).addPartition}
 	clusterFaults = append([]fault{
 		(*world).crashBrokers, (*world).crashBrokers, (*world).freezeBroker, (*world).delayMetadata,
-		(*world).recreateTopic, (*world).deleteRecords, (*world).deleteGroups, (*world).replaceCluster, (*world).lowerBatchLimit,
+		(*world).recreateTopic, (*world).deleteRecords, (*world).deleteGroups, (*world).replaceCluster, (*world).recreateTopic,
 		(*world).denyAccess, (*world).denyAccess,
 	}, routineEvents...)
 )
@@ -45,6 +45,7 @@ func (w *world) injectFaults(r dice, length time.Duration) {
 	faults := routineEvents
 	if !w.routine {
 		faults = clusterFaults
+		w.cluster.lowerLimit.Store(pick[int64](w.dice("batch limit"), 0, 0, 0, 0, 3000, 20000))
 		for i := range r.IntN(4) {
 			network.Go(func() { w.disturbNetwork(w.dice(fmt.Sprint("network", i)), length) })
 		}
@@ -239,6 +240,9 @@ func (w *world) recreateTopic(r dice) {
 	topic, _ := w.cluster.current().Topic(pick(r, eventsTopic, eventsTopic, bulkTopic, outputTopic))
 	partitions := 1 + r.IntN(3)
 	atOnce := r.chance(50)
+	if r.chance(50) {
+		defer w.hideAcknowledgements(r)()
+	}
 	w.destroy(func() {
 		w.logf("cluster: %s is deleted", topic.Name)
 		deleted, err := w.cluster.any().DeleteTopics(context.Background(), []meta.TopicID{topic.ID})
@@ -260,14 +264,17 @@ func (w *world) createTopic(name string, partitions int) {
 	w.ledger.addTopic(name)
 }
 
-// lowerBatchLimit leaves room for any single record, but not for the batches that producers may already have built.
-func (w *world) lowerBatchLimit(r dice) {
-	topic, _ := w.cluster.current().Topic(bulkTopic)
-	w.logf("cluster: %s gets a lower max.message.bytes", topic.Name)
-	changes := []meta.ConfigChange{{Name: "max.message.bytes", Op: meta.ConfigSet, Value: pick(r, "3000", "20000")}}
-	errs, err := w.cluster.any().AlterConfigs(context.Background(), []meta.ConfigAlteration{{Scope: meta.ConfigOfTopic, Topic: topic.ID, Changes: changes}}, false)
-	w.must(err)
-	w.must(errs[0])
+// lowerBatchLimit runs while a request of that size is on its way. The limit leaves room for any single record.
+func (n *node) lowerBatchLimit(requestBytes int) {
+	c := n.cluster
+	topic, exists := c.current().Topic(bulkTopic)
+	limit := c.lowerLimit.Load()
+	if !exists || limit == 0 || int64(requestBytes) <= limit || !c.lowerLimit.CompareAndSwap(limit, 0) {
+		return
+	}
+	changes := []meta.ConfigChange{{Name: "max.message.bytes", Op: meta.ConfigSet, Value: fmt.Sprint(limit)}}
+	errs, err := n.AlterConfigs(n.ctx, []meta.ConfigAlteration{{Scope: meta.ConfigOfTopic, Topic: topic.ID, Changes: changes}}, false)
+	c.world.logf("cluster: %s gets a max.message.bytes of %d: %v %v", topic.Name, limit, errs, err) // another fault may prevent it
 }
 
 // deleteRecords does what retention does.

@@ -63,7 +63,7 @@ func (o *owners) assign(member string, partitions []client.TopicPartition) {
 }
 
 func (o *owners) check(m *member, d delivery) {
-	if owner, _ := o.byPartition.Load(d.TopicPartition); owner != m.name && !o.unknown.Load() && !m.closing.Load() {
+	if owner, _ := o.byPartition.Load(d.TopicPartition); owner != m.name && !o.unknown.Load() && m.closing.Load() == nil {
 		m.world.failf("two owners", "%s got a record of %v, which has since been assigned to %v", m.name, d.TopicPartition, owner)
 	}
 }
@@ -102,7 +102,7 @@ func (m *member) addOnAssigned(config *client.ConsumerConfig) {
 		defer a.Unlock()
 		for _, d := range deliveries {
 			m.world.owners.check(m, d)
-			if !a.owned[d.TopicPartition] && !m.closing.Load() {
+			if !a.owned[d.TopicPartition] && m.closing.Load() == nil {
 				m.world.failf("callback", "%s got a record of %v, for which OnAssigned has not run", m.name, d.TopicPartition)
 			}
 		}

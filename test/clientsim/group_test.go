@@ -2,6 +2,7 @@ package clientsim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -23,6 +24,7 @@ type member struct {
 	backlog    []delivery
 	finished   map[client.TopicPartition]int64
 	checkOwned func([]delivery) // optional
+	journal    *journal         // optional
 }
 
 // owners has the member whose OnAssigned has run last for each partition.
@@ -45,8 +47,12 @@ func groupMemberRole(p *process, name string) role {
 	})
 	static := p.dice.chance(20)
 	return func(a *actor) {
+		var revocations *journal
+		if a.dice.chance(30) {
+			revocations = a.newJournal()
+		}
 		for a.active() {
-			m := &member{defers: a.dice.chance(25), finished: map[client.TopicPartition]int64{}}
+			m := &member{defers: a.dice.chance(25), finished: map[client.TopicPartition]int64{}, journal: revocations}
 			config := a.consumerConfig(eventsTopic, bulkTopic)
 			config.Group, config.ManualCommit, config.MaxPollInterval = readersGroup, m.defers || a.dice.chance(30), 30*time.Second
 			if static {
@@ -116,7 +122,7 @@ func (m *member) step() bool {
 	}
 	m.process(deliveries)
 	if len(deliveries) > 0 && m.config.ManualCommit || r.chance(5) {
-		_ = m.call("Commit", m.run.config.RetryTimeout, m.consumer.Commit)
+		m.commit()
 	}
 	if m.world.calm.Load() {
 		return true
@@ -134,6 +140,15 @@ func (m *member) step() bool {
 		return false
 	}
 	return true
+}
+
+// commit may give up its first attempt while that is on its way.
+func (m *member) commit() {
+	if m.errs() {
+		m.hurry = m.roundTrips(1)
+		_ = m.call("Commit", m.run.config.RetryTimeout, m.consumer.Commit)
+	}
+	_ = m.call("Commit", m.run.config.RetryTimeout, m.consumer.Commit)
 }
 
 func (m *member) stepDeferring(deliveries []delivery) {
@@ -191,6 +206,9 @@ func (m *member) onRevoked(ctx context.Context, consumer *client.Consumer, parti
 		}
 	})
 	m.misbehave("OnRevoked")
+	if m.journal != nil {
+		m.journal.write()
+	}
 	var err error
 	if m.defers {
 		err = consumer.CommitOffsets(ctx, offsets)
@@ -199,6 +217,33 @@ func (m *member) onRevoked(ctx context.Context, consumer *client.Consumer, parti
 	}
 	if ctx.Err() == nil {
 		w.checkError(m.name, "a commit in OnRevoked", err)
+	}
+}
+
+// journal is a producer for callbacks, which the program leaves to Client.Close. That has to close the consumers first.
+type journal struct {
+	*sender
+	turn chan struct{}
+}
+
+// newJournal returns nil if the actor has to stop.
+func (a *actor) newJournal() *journal {
+	name := a.nextName()
+	writer := &actor{run: a.run, name: name, dice: a.world.dice(name)}
+	s := writer.newSender(client.ProducerConfig{MaxBlock: -1, DeliveryTimeout: 2 * time.Minute})
+	if s == nil {
+		return nil
+	}
+	return &journal{s, make(chan struct{}, 1)}
+}
+
+func (j *journal) write() {
+	const readersGrace = closeGrace - time.Second
+	j.turn <- struct{}{}
+	defer func() { <-j.turn }()
+	err := j.produce(j.newSend(outputTopic, 10), withFlush)
+	if closing := j.closing.Load(); errors.Is(err, client.ErrClosed) && !j.closed.Load() && time.Since(*closing) < readersGrace {
+		j.world.failf("callback", "Client.Close has closed %s before the consumer whose OnRevoked uses it", j.origin.name)
 	}
 }
 
@@ -226,12 +271,16 @@ func tailRole(p *process, name string) role {
 			if c == nil {
 				return
 			}
+			polls := creations > 0 || a.dice.chance(50)
 			l.locked(func() {
 				if creations != l.creations {
 					first, creations = len(l.sends), before
 				}
 			})
-			for a.active() && (a.world.calm.Load() || !a.dice.chance(10)) {
+			if !polls { // so only NewConsumer can have stored the start
+				a.think(20 * time.Second)
+			}
+			for polls && a.active() && (a.world.calm.Load() || !a.dice.chance(10)) {
 				deliveries, _ := c.poll()
 				l.locked(func() {
 					for _, d := range deliveries {

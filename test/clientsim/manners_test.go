@@ -1,6 +1,7 @@
 package clientsim
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"strings"
@@ -29,6 +30,10 @@ type manners struct {
 	mu     sync.Mutex
 	dials  map[string][]time.Time // that failed, by address
 	futile []time.Time
+
+	heartbeat atomic.Pointer[time.Time] // when a broker last accepted one of any of its consumers
+	// onEndTxn, if set, is called when a broker gets a request to end a transaction.
+	onEndTxn atomic.Pointer[context.CancelFunc]
 }
 
 // tooMany reports whether the window that ends with the last of times has more than limit of them.
@@ -63,9 +68,15 @@ func (m *manners) noteRequest(h wire.Header) {
 	if h.Kind == wire.KindMetadata || h.Kind == wire.KindFindCoordinator {
 		m.noteFutile()
 	}
+	if cancel := m.onEndTxn.Load(); cancel != nil && h.Kind == wire.KindEndTxn {
+		(*cancel)()
+	}
 }
 
 func (m *manners) noteResponse(h wire.Header) {
+	if h.Code == 0 && (h.Kind == wire.KindHeartbeat || h.Kind == wire.KindHeartbeatV2) {
+		m.heartbeat.Store(new(time.Now()))
+	}
 	if h.Code != 0 && h.Kind != wire.KindFindCoordinator {
 		m.noteFutile()
 	}
@@ -78,6 +89,37 @@ func (m *manners) noteFutile() {
 	if limit := futileRequestsMax * (1 + len(m.process.roles)); tooMany(m.futile, limit) {
 		m.process.world.failf("request storm", "%s sent more than %d futile requests in %v", m.process.name, limit, mannersWindow)
 		m.futile = nil
+	}
+}
+
+// requestOrder has the arrival of the last heartbeat and the last commit on one connection. A broker serves requests
+// concurrently, so a member has to wait for the response to either before it sends the next of that kind.
+type requestOrder struct{ heartbeat, commit time.Time }
+
+// check leaves out seeds with outages, which can hold a request back until the client has given it up.
+func (o *requestOrder) check(p *process, kind wire.Kind) {
+	var last *time.Time
+	switch {
+	case kind == wire.KindHeartbeat || kind == wire.KindHeartbeatV2 || kind == wire.KindQueueHeartbeat:
+		last = &o.heartbeat
+	case kind == wire.KindCommitV2 && !o.heartbeat.IsZero(): // the connection is a member's own
+		last = &o.commit
+	default:
+		return
+	}
+	if p.world.routine && time.Since(*last) < 2*p.latency {
+		p.world.failf("overtaking", "%s sent a request of kind %v before it had the response to the last one", p.name, kind)
+	}
+	*last = time.Now()
+}
+
+// checkConnectionsLasted is for a client that has had no reason to give up a connection, however narrow its link.
+func (r *run) checkConnectionsLasted() {
+	if !r.world.routine || r.world.ledger.leadersChanged.Load() || slices.Contains(r.config.Brokers, misspelledBroker) {
+		return
+	}
+	if failures := r.client.Stats().ConnectionFailures; failures > 0 {
+		r.world.failf("needless reconnect", "%d connections of %s have failed without an outage", failures, r.name)
 	}
 }
 

@@ -21,6 +21,10 @@ type pipeline struct {
 	// batch has the inputs whose outputs are in the open transaction.
 	batch []delivery
 	erred bool // since it last replaced both objects
+	// paired says that the consumer has ended a transaction with id, so that the client also guards its own commits.
+	paired bool
+	// unresolved says that a commit has failed, and the program has neither aborted nor closed anything since.
+	unresolved bool
 }
 
 func isFilteredOut(input *send) bool { return input.id%4 == 0 }
@@ -119,19 +123,22 @@ func (x *pipeline) errs() bool {
 func (x *pipeline) closeProducer() {
 	if x.out != nil {
 		x.out.close()
-		x.out = nil
+		x.out, x.unresolved = nil, false
 	}
 }
 
 func (x *pipeline) closeConsumer() {
 	if x.in != nil {
 		x.in.close()
-		x.in = nil
+		x.in, x.paired, x.unresolved = nil, false, false
 	}
 }
 
 func (x *pipeline) step() {
 	inputs, err := x.in.poll()
+	if len(inputs) > 0 && x.unresolved && x.active() {
+		x.world.failf("wrong result", "Poll of %s returned records after a failed commit", x.in.name)
+	}
 	switch {
 	case errors.Is(err, client.ErrTransactionState):
 		x.startOver(err)
@@ -143,17 +150,29 @@ func (x *pipeline) step() {
 		x.startOver(err)
 		return
 	}
-	if x.errs() && !x.makeMistake() {
+	errs := x.errs() || x.careless > 0 && hasOutput(inputs) && x.dice.chance(40) && !x.world.calm.Load()
+	if errs && !x.makeMistake() {
 		return
 	}
-	if len(inputs) > 0 && x.dice.chance(20) {
+	if len(x.batch) > 0 && x.dice.chance(40) {
 		return // the transaction gets more inputs
 	}
-	if err := x.out.commit(x.in.consumer); err == nil {
-		x.batch = nil
-	} else if !x.errs() {
+	if err := x.commit(); err != nil && !x.errs() {
 		x.startOver(err)
 	}
+}
+
+func (x *pipeline) commit() error {
+	err := x.out.commit(x.in.consumer)
+	x.unresolved = err != nil
+	if err == nil {
+		x.batch, x.paired = nil, true
+	}
+	return err
+}
+
+func hasOutput(inputs []delivery) bool {
+	return slices.ContainsFunc(inputs, func(d delivery) bool { return !isFilteredOut(d.send) })
 }
 
 func (x *pipeline) copy(inputs []delivery) (err error) {
@@ -174,30 +193,53 @@ func (x *pipeline) startOver(cause error) {
 	if errors.Is(cause, client.ErrTransactionState) && !x.erred && x.world.routine && x.active() {
 		x.world.failf("needless error", "%s has made no mistake, and got %v", x.name, cause)
 	}
-	x.batch = nil
-	if usable, _ := x.out.abort(x.in.consumer); !usable {
-		x.closeBoth()
-	}
+	x.rewind()
 	if !isAny(cause, context.DeadlineExceeded, client.ErrFenced, client.ErrTransactionState) {
 		pause(x.ctx, time.Second)
 	}
 }
 
-// makeMistake loses the open transaction without telling the consumer. It reports whether the program commits next.
+// rewind reports whether the transaction was aborted.
+func (x *pipeline) rewind() bool {
+	usable, committed := x.out.abort(x.in.consumer)
+	x.batch, x.paired, x.unresolved = nil, true, false
+	if !usable {
+		x.closeBoth()
+	}
+	return usable && !committed
+}
+
+var pipelineMistakes = []string{
+	"aborts alone", "aborts alone", "closes its producer", "closes its producer", "drops its producer", "drops its producer",
+	"gives up a commit", "gives up a commit", "gives up a commit", "commits what it has aborted", "replaces its consumer", "dawdles",
+}
+
+// makeMistake mostly loses the open transaction without telling the consumer. It reports whether the program commits next.
 func (x *pipeline) makeMistake() bool {
-	lost := x.batch
-	switch mistake := pick(x.dice, "aborts alone", "aborts alone", "closes its producer", "drops its producer", "replaces its consumer", "dawdles"); mistake {
+	lost, mistake := x.batch, pick(x.dice, pipelineMistakes...)
+	x.world.logf("%s %s", x.name, mistake)
+	x.erred = true
+	switch mistake {
 	case "aborts alone":
 		if usable, committed := x.out.abort(); !usable || committed {
 			x.closeBoth()
 			return false
 		}
 	case "closes its producer":
+		x.hurry = pick(x.dice, 0, time.Microsecond, time.Microsecond) // which is too short to abort
 		x.closeProducer()
 	case "drops its producer":
-		x.world.logf("%s %s", x.name, mistake)
 		x.abandon(x.out.close)
-		x.out = nil
+		x.out, x.unresolved = nil, false
+	case "gives up a commit":
+		x.giveUpCommit()
+		return false
+	case "commits what it has aborted":
+		offsets := x.in.consumer.Offsets()
+		if x.rewind() && hasOutput(lost) {
+			x.commitOutside("CommitOffsets", func(ctx context.Context) error { return x.in.consumer.CommitOffsets(ctx, offsets) })
+		}
+		return false
 	case "replaces its consumer": // the transaction may still commit, without the offsets of its inputs
 		x.allowRepeats()
 		x.closeConsumer()
@@ -206,16 +248,50 @@ func (x *pipeline) makeMistake() bool {
 		x.think(2 * time.Minute)
 		return true
 	}
-	if x.out == nil && x.dice.chance(30) {
-		x.id = x.nextName() // as a program does that draws its transactional id
-	}
 	x.batch = nil
-	if !x.open() || x.dice.chance(50) {
+	return x.goOnWithout(lost)
+}
+
+// goOnWithout follows the loss of the output for some inputs. It reports whether the program commits next.
+func (x *pipeline) goOnWithout(lost []delivery) bool {
+	paired := x.paired
+	if paired && hasOutput(lost) && x.dice.chance(25) {
+		x.commitOutside("Commit", x.in.consumer.Commit)
 		return false
+	}
+	if x.out == nil && x.dice.chance(50) {
+		x.id, x.paired = x.nextName(), false // as a program does that draws its transactional id
+	}
+	if !x.open() || x.dice.chance(60) {
+		return false
+	}
+	if paired && len(lost) > 0 && x.dice.chance(50) {
+		lost = lost[1:]
 	}
 	x.world.logf("%s repeats the output of %d records", x.name, len(lost))
 	_ = x.copy(lost) // a failure also fails the commit
 	return true
+}
+
+// giveUpCommit leaves the consumer with a transaction that may have been committed, and often closes the only producer that could tell.
+func (x *pipeline) giveUpCommit() {
+	x.out.interrupts = x.dice.chance(70)
+	if !x.out.interrupts {
+		x.hurry = x.roundTrips(4)
+	}
+	if x.commit() != nil && x.dice.chance(70) {
+		x.batch, x.hurry = nil, time.Microsecond
+		x.closeProducer()
+	}
+}
+
+// commitOutside commits inputs that have no output, which must fail. The next consumer begins at the group's offsets.
+func (x *pipeline) commitOutside(what string, commit func(context.Context) error) {
+	err := x.call(what, x.config.RetryTimeout, commit)
+	if !errors.Is(err, client.ErrTransactionState) && !x.world.routine { // offsets of other partitions may still be on their way
+		x.world.ledger.noteLostOffsets(pipelineGroup)
+	}
+	x.closeConsumer()
 }
 
 func (x *pipeline) allowRepeats() {

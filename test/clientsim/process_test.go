@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	wire "ringlog/internal/nativewire"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 	// slack is allowed beyond each timeout.
 	slack = 200 * time.Millisecond
 	never = 24 * time.Hour
+
+	misspelledBroker = "misspelled:9192"
 )
 
 // role is a part of a program. It returns when the actor's context ends or its client is closed.
@@ -44,6 +47,7 @@ type process struct {
 	roles  []role
 	// careless is the percentage of steps that are mistakes.
 	careless int
+	latency  time.Duration // to each broker, without faults
 	// burstBytes is what its producers may still send in bursts, so that a narrow link can carry it in time.
 	burstBytes atomic.Int64
 	runs       []*manners
@@ -52,14 +56,14 @@ type process struct {
 func newProcess(w *world, name string) *process {
 	r := w.dice(name)
 	p := &process{world: w, name: name, dice: r, host: newHost(pick(r, 16<<10, 256<<10, 4<<20)), careless: pick(r, 0, 5, 15, 30)}
-	latency := pick(r, 50*time.Microsecond, time.Millisecond, time.Millisecond, 30*time.Millisecond, 150*time.Millisecond)
+	p.latency = pick(r, 50*time.Microsecond, time.Millisecond, time.Millisecond, 30*time.Millisecond, 150*time.Millisecond)
 	for node := range w.cluster.size {
-		p.host.routes[node].latency = latency
+		p.host.routes[node].latency = p.latency
 		p.config.Brokers = append(p.config.Brokers, addressOf(node))
 	}
 	p.burstBytes.Store(pick[int64](r, 0, 20<<10, 20<<10, 300<<10))
 	for d := range p.host.links {
-		if r.chance(20) {
+		if r.chance(20) || w.routine && direction(d) == up && r.chance(30) {
 			p.host.links[d].bytesPerSecond = pick(r, 16<<10, 16<<10, 64<<10)
 			p.burstBytes.Store(300 << 10)
 		}
@@ -67,7 +71,7 @@ func newProcess(w *world, name string) *process {
 	r.Shuffle(len(p.config.Brokers), func(i, j int) { p.config.Brokers[i], p.config.Brokers[j] = p.config.Brokers[j], p.config.Brokers[i] })
 	p.config.Brokers = p.config.Brokers[:1+r.IntN(w.cluster.size)]
 	if r.chance(10) {
-		p.config.Brokers = slices.Insert(p.config.Brokers, 0, "misspelled:9192")
+		p.config.Brokers = slices.Insert(p.config.Brokers, 0, misspelledBroker)
 	}
 	p.config.RetryTimeout, p.config.BrokerTimeout = 30*time.Second, 10*time.Second
 	if !w.routine && r.chance(40) {
@@ -84,7 +88,7 @@ func newProcess(w *world, name string) *process {
 		}
 		p.roles = append(p.roles, choice(p, fmt.Sprint(name, "abc"[i:i+1])))
 	}
-	w.logf("%s: latency %v, links %d up and %d down, send buffer %d, careless %d, brokers %v, timeouts %v and %v", name, latency,
+	w.logf("%s: latency %v, links %d up and %d down, send buffer %d, careless %d, brokers %v, timeouts %v and %v", name, p.latency,
 		p.host.links[up].bytesPerSecond, p.host.links[down].bytesPerSecond, p.host.sendBufferBytes, p.careless, p.config.Brokers, p.config.RetryTimeout, p.config.BrokerTimeout)
 	return p
 }
@@ -107,11 +111,13 @@ func (w *world) asNewProcess(name string, play role) {
 type run struct {
 	*process
 	client  *client.Client
+	manners *manners
 	ctx     context.Context
 	stopped atomic.Pointer[time.Time] // when ctx was canceled
+	closed  atomic.Bool               // Client.Close has returned
 	// forgetful actors return without closing what they have opened.
 	forgetful atomic.Bool
-	closing   atomic.Bool // Client.Close was called
+	closing   atomic.Pointer[time.Time] // when Client.Close was first called
 
 	mu       sync.Mutex
 	leftOpen []func()
@@ -130,7 +136,8 @@ func (p *process) live(ctx context.Context) {
 }
 
 func (p *process) dial(ctx context.Context) (*run, func()) {
-	r, m := &run{process: p}, &manners{process: p, dials: map[string][]time.Time{}}
+	m := &manners{process: p, dials: map[string][]time.Time{}}
+	r := &run{process: p, manners: m}
 	p.runs = append(p.runs, m)
 	var cancel context.CancelFunc
 	r.ctx, cancel = context.WithCancel(context.Background())
@@ -163,6 +170,7 @@ func (r *run) play(ctx context.Context, stop func(), number int) {
 		<-ctx.Done()
 		w.closed.check(w)
 	}
+	r.checkConnectionsLasted()
 	order := pick(r.dice, "closes in order", "closes only its client", "closes its client first")
 	w.logf("%s %s", r.name, order)
 	if order == "closes its client first" {
@@ -181,8 +189,9 @@ func (r *run) play(ctx context.Context, stop func(), number int) {
 
 func (r *run) closeClient() {
 	began := time.Now()
-	r.closing.Store(true)
+	r.closing.CompareAndSwap(nil, &began)
 	r.client.Close()
+	r.closed.Store(true)
 	took := time.Since(began)
 	r.world.logf("%s Client.Close took %v", r.name, took)
 	if took > closeGrace+slack {
@@ -205,12 +214,14 @@ type actor struct {
 	dice     dice
 	objects  int
 	failures []time.Time // of its latest calls
+	// hurry, if set, is the deadline of its next call.
+	hurry time.Duration
 }
 
 // errs reports whether the next step is a mistake.
 func (a *actor) errs() bool { return a.dice.chance(a.careless) && !a.world.calm.Load() }
 
-func (a *actor) active() bool { return a.ctx.Err() == nil && !a.closing.Load() }
+func (a *actor) active() bool { return a.ctx.Err() == nil && a.closing.Load() == nil }
 
 // think lets some time pass between two steps.
 func (a *actor) think(most time.Duration) { pause(a.ctx, a.dice.between(0, most)) }
@@ -251,7 +262,16 @@ func (a *actor) call(what string, limit time.Duration, f func(context.Context) e
 	return a.callWithin(what, bounds{limit: limit, deadline: a.impatience()}, f)
 }
 
+// roundTrips returns a time of up to that many, at which a call is likely to have a request in flight.
+func (a *actor) roundTrips(most int) time.Duration {
+	return 1 + time.Duration(a.dice.Int64N(int64(2*most)*int64(a.latency)))
+}
+
 func (a *actor) impatience() time.Duration {
+	if deadline := a.hurry; deadline > 0 {
+		a.hurry = 0
+		return deadline
+	}
 	if a.errs() && a.dice.chance(30) {
 		return a.dice.between(time.Microsecond, 2*time.Second)
 	}
@@ -354,7 +374,11 @@ func (m *manners) dial(ctx context.Context, _, address string) (net.Conn, error)
 	}
 	near, far, err := m.process.host.connect(ctx, index)
 	if err == nil {
-		c := &served{socket: far, onRequest: m.noteRequest, onResponse: m.noteResponse}
+		order := new(requestOrder)
+		c := &served{socket: far, onResponse: m.noteResponse, onRequest: func(h wire.Header) {
+			m.noteRequest(h)
+			order.check(m.process, h.Kind)
+		}}
 		if n := w.cluster.nodes[index].Load(); n == nil || !n.spawn(func() { n.serve(c) }) {
 			near.update(func() { near.broken = true })
 			err = syscall.ECONNREFUSED

@@ -26,6 +26,8 @@ type sender struct {
 	hang        time.Duration
 	hung        bool
 	outstanding *atomic.Int64 // callbacks
+	// interrupts says that its next commit is canceled when the coordinator gets it.
+	interrupts bool
 }
 
 func (a *actor) producerConfig() client.ProducerConfig {
@@ -136,9 +138,12 @@ func (s *sender) produce(next *send, how style) error {
 }
 
 func (l *ledger) complete(s *send, result client.Result, err error) {
+	if errors.Is(err, client.ErrTooLarge) && len(s.record.Value) < 1<<20 {
+		l.world.failf("wrong error", "record %d of %s fits into a batch of its own, and got %v", s.id, s.origin.name, err)
+	}
 	if err == nil {
 		l.acknowledge(s, result)
-	} else if isAny(err, client.ErrBufferFull, client.ErrTooLarge, client.ErrInvalidRecord) {
+	} else if isAny(err, client.ErrBufferFull, client.ErrTooLarge, client.ErrUnknownTopic, client.ErrInvalidRecord) {
 		l.locked(func() { s.rejected = true })
 	}
 }
@@ -147,7 +152,7 @@ func (l *ledger) complete(s *send, result client.Result, err error) {
 func (s *sender) callbackFor(next *send, admitLimit time.Duration) func(client.Result, error) {
 	w, outstanding, due := s.world, s.outstanding, time.Now().Add(admitLimit+s.deliveryLimit())
 	var hang time.Duration
-	if !s.hung && s.errs() {
+	if !s.hung && s.dice.chance(50) && !w.calm.Load() {
 		hang, s.hung = s.hang, true
 	}
 	panics, began, timeout := s.errs() && s.dice.chance(20), time.Now(), s.config.DeliveryTimeout
@@ -199,9 +204,12 @@ func (s *sender) settle(err error) {
 
 func (s *sender) close() {
 	b := bounds{limit: s.deliveryLimit() + 2*s.run.config.RetryTimeout, deadline: s.impatience(), afterCancel: closeGrace}
+	if s.hung && s.hang > 0 && b.deadline == 0 && s.dice.chance(50) {
+		b.deadline = time.Second
+	}
 	began := time.Now()
 	err := s.callWithin("Producer.Close", b, s.producer.Close)
-	if took := time.Since(began); err != nil && took >= min(closeGrace, cmp.Or(b.deadline, never)) {
+	if took := time.Since(began); err != nil && took >= min(closeGrace, cmp.Or(b.deadline, never))-slack { // it gives up just before its deadline
 		s.cutShort.Store(true)
 	}
 	s.settle(err)
@@ -221,7 +229,16 @@ func (s *sender) setOutcome(outcome history.Outcome) {
 
 func (s *sender) commit(consumers ...*client.Consumer) error {
 	s.setOutcome(history.Unknown)
-	err := s.call("CommitTransaction", s.endLimit(), func(ctx context.Context) error { return s.producer.CommitTransaction(ctx, consumers...) })
+	err := s.call("CommitTransaction", s.endLimit(), func(ctx context.Context) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		if s.interrupts {
+			s.interrupts = false
+			s.manners.onEndTxn.Store(&cancel)
+			defer s.manners.onEndTxn.Store(nil)
+		}
+		return s.producer.CommitTransaction(ctx, consumers...)
+	})
 	if err == nil {
 		s.setOutcome(history.Committed)
 	}
@@ -280,6 +297,8 @@ func (s *sender) step() bool {
 	r := s.dice
 	var err error
 	switch choice := r.IntN(100); {
+	case choice < 25 && s.host.links[up].bytesPerSecond > 0 && s.burstBytes.Load() >= 200<<10:
+		err = s.burst()
 	case choice < 50:
 		for range 1 + r.IntN(3) {
 			err = cmp.Or(s.produce(s.newSend(eventsTopic, r.IntN(100)), pick(r, waiting, withCallback, withFlush)), err)
@@ -288,7 +307,7 @@ func (s *sender) step() bool {
 		err = s.burst()
 	case choice < 72:
 		err = s.flush()
-	case choice < 76:
+	case choice < 76, choice < 90 && s.hung && s.hang > 0:
 		return false
 	case choice < 80 && s.errs():
 		err = s.produce(s.newSend(eventsTopic, 1<<20+r.IntN(100)), waiting)

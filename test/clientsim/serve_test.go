@@ -81,6 +81,7 @@ func (n *node) receive(c *served, session frontend.Session) error {
 	}
 	header, _ := wire.ParseHeader(data)
 	c.onRequest(header)
+	n.lowerBatchLimit(size)
 	switch effect, _ := c.tamperings.choose(header, true); effect {
 	case damageBatch:
 		data[size-1] ^= 1

@@ -22,8 +22,10 @@ const (
 	delayResponse effect = "is slow with" // while other responses pass
 )
 
+var produceKinds = []wire.Kind{wire.KindProduce, wire.KindProduceMany}
+
 var tamperedKinds = [][]wire.Kind{
-	{wire.KindProduce, wire.KindProduceMany}, {wire.KindProduce, wire.KindProduceMany}, {wire.KindEndTxn}, {wire.KindTxnCommit}, {wire.KindInitProducer},
+	produceKinds, produceKinds, {wire.KindEndTxn}, {wire.KindTxnCommit}, {wire.KindInitProducer},
 	{wire.KindCommitV2}, {wire.KindCommittedV2}, {wire.KindHeartbeat, wire.KindHeartbeatV2, wire.KindQueueHeartbeat}, {wire.KindFindCoordinator},
 	{wire.KindMetadata}, {wire.KindListOffsets}, {wire.KindEpochEnd}, {wire.KindAcquire}, {wire.KindAcknowledge},
 }
@@ -65,17 +67,32 @@ func (w *world) tamper(r dice, within time.Duration) {
 		one.effect = damageBatch
 	}
 	w.logf("cluster: for %v it %s %d%% of %v (delay %v)", length, one.effect, one.percent, one.kinds, one.delay)
-	t := &w.cluster.tamperings
-	t.Lock()
-	t.active = append(t.active, one)
-	t.Unlock()
+	stop := w.startTampering(one)
 	<-time.After(length)
-	t.Lock()
-	t.active = slices.DeleteFunc(t.active, func(other *tampering) bool { return other == one })
-	t.Unlock()
+	stop()
 	if one.effect == delayResponse {
 		<-time.After(one.delay)
 	}
+}
+
+func (w *world) startTampering(one *tampering) (stop func()) {
+	t := &w.cluster.tamperings
+	t.Lock()
+	defer t.Unlock()
+	t.active = append(t.active, one)
+	return func() {
+		t.Lock()
+		defer t.Unlock()
+		t.active = slices.DeleteFunc(t.active, func(other *tampering) bool { return other == one })
+	}
+}
+
+// hideAcknowledgements has the brokers store records and report a timeout, from some seconds before it returns until stop.
+func (w *world) hideAcknowledgements(r dice) (stop func()) {
+	w.logf("cluster: records are stored, but their requests time out")
+	stop = w.startTampering(&tampering{kinds: produceKinds, effect: timeOut, percent: 100, dice: w.dice("hidden acknowledgements")})
+	<-time.After(r.between(3*time.Second, 30*time.Second))
+	return stop
 }
 
 func failureFrame(h wire.Header, code wire.Code) []byte {

@@ -71,6 +71,9 @@ func (a *actor) work() {
 	}
 	stopLimit := config.StopTimeout + a.config.RetryTimeout + a.config.BrokerTimeout
 	b := bounds{limit: never, afterDeadline: stopLimit, afterCancel: stopLimit}
+	if w.routine { // the brokers confirm its results at once
+		b.afterDeadline, b.afterCancel = config.StopTimeout+closeGrace, config.StopTimeout+closeGrace
+	}
 	if r.chance(30) && !w.calm.Load() {
 		b.deadline = r.between(0, 30*time.Second) + 1
 	}
@@ -94,7 +97,7 @@ func (a *actor) handle(ctx context.Context, name string, job client.Job) error {
 	}
 	r := w.dice(fmt.Sprint(name, " ", received[0].id, " ", job.Attempt))
 	if r.chance(a.careless) && !w.calm.Load() && job.Attempt <= 2 {
-		failure := pick(r, "fails", "retries", "rejects", "panics", "hangs", "is slow")
+		failure := pick(r, "fails", "retries", "rejects", "panics", "hangs", "hangs", "is slow")
 		w.logf("%s %s on record %d", name, failure, received[0].id)
 		switch failure {
 		case "fails":
@@ -106,7 +109,7 @@ func (a *actor) handle(ctx context.Context, name string, job client.Job) error {
 		case "panics":
 			panic(errJobFailed)
 		case "hangs":
-			<-time.After(r.between(0, hangMax))
+			<-time.After(hangMax - r.between(0, hangMax))
 		case "is slow":
 			if !pause(ctx, hangMax) {
 				return context.Cause(ctx)
