@@ -43,7 +43,7 @@ func (s *Consumer) startAutoCommit() {
 		defer close(attempt.done)
 		if attempt.err = s.committing.acquire(s.open); attempt.err == nil {
 			defer s.committing.release()
-			attempt.err = s.commitOnce(s.ctx, s.autoCommitTargets, s.noteCommitted)
+			attempt.err = s.commitWithinLog(s.ctx, s.autoCommitTargets, s.noteCommitted)
 		}
 	}()
 }

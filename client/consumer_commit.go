@@ -6,15 +6,11 @@ package client
 //
 // Commits take turns, and each keeps its turn while it retries. A broker serves the requests of a connection
 // concurrently, so a commit also waits for the response to one whose caller has given up.
-//
-// An offset past the end of the log would skip the records that arrive later. Commit and CommitOffsets therefore look
-// the end up, during their turn, for each offset that the consumer does not know to be in the log.
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -78,40 +74,6 @@ func (s *Consumer) CommitOffsets(ctx context.Context, offsets map[TopicPartition
 	return cmp.Or(err, passedOver)
 }
 
-// hasReached reports whether offset is at or before the cursor's position, or one that it has read up to.
-func (c *cursor) hasReached(offset int64) bool {
-	return offset <= c.readUntil || c.resolved() && offset <= c.next.value
-}
-
-// mayBePastEnd does not trust a position that Seek has set, because Seek takes any offset.
-func (c *cursor) mayBePastEnd(offset int64) bool {
-	return offset > c.readUntil && offset != c.committed && (c.sought || !c.hasReached(offset))
-}
-
-// checkEnds makes one attempt to compare offsets with the high watermarks. It leaves out deleted topics.
-func (s *Consumer) checkEnds(ctx context.Context, targets commitTargets) error {
-	if len(targets) == 0 {
-		return nil
-	}
-	view, offsets := s.client.metadata.current.Load(), commitTargets{}
-	for c, offset := range targets {
-		if view.topicByID(c.id.Topic) != nil {
-			offsets[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: Latest()}] = offset
-		}
-	}
-	for ends := range slices.Chunk(slices.Collect(maps.Keys(offsets)), startPartitionsMax) {
-		if err := s.client.resolveWith(ctx, wire.ReadUncommitted, ends); err != nil {
-			return err
-		}
-	}
-	for end, offset := range offsets {
-		if offset > end.next.value {
-			return &PartitionError{end.TopicPartition, fmt.Errorf("%w: cannot commit offset %d, because the log ends at %d", ErrOffsetOutOfRange, offset, end.next.value)}
-		}
-	}
-	return nil
-}
-
 func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTargets, error), note func(commitTargets)) error {
 	if s.member == nil {
 		return errCommitWithoutGroup
@@ -123,12 +85,7 @@ func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTarget
 		return err
 	}
 	targets, err := choose()
-	unchecked := commitTargets{}
-	for c, offset := range targets {
-		if c.mayBePastEnd(offset) {
-			unchecked[c] = offset
-		}
-	}
+	unchecked := targets.unchecked()
 	s.state.release()
 	if err != nil {
 		return err
@@ -252,7 +209,7 @@ func (s *Consumer) commitInClose(ctx context.Context) (err error) {
 	s.unlocked(func() {
 		if !s.config.ManualCommit {
 			err = s.commit(ctx, func(ctx context.Context) error {
-				return s.commitOnce(ctx, s.confirmedPositions, s.noteRequestedCommit)
+				return s.commitWithinLog(ctx, s.confirmedPositions, s.noteRequestedCommit)
 			})
 		} else if s.committing.acquire(ctx) == nil {
 			s.committing.release()

@@ -117,3 +117,21 @@ func TestFailedLeaveIsLogged(t *testing.T) {
 		})
 	}
 }
+
+func TestAutomaticCommitsLeaveOutASeekPastTheEnd(t *testing.T) {
+	for seek, want := range map[int64]int64{3: 3, 4: 0} {
+		for _, wait := range []time.Duration{time.Second, 2 * autoCommitInterval} {
+			config := ConsumerConfig{Group: "g", OnAssigned: func(ctx context.Context, s *Consumer, partitions []TopicPartition) {
+				if err := s.Seek(ctx, partitions[0], AtOffset(seek)); err != nil {
+					t.Error(err)
+				}
+			}}
+			withFaultyBroker(t, config, func(*faultyBroker) {}, func(t *testing.T, b *faultyBroker, s *Consumer) {
+				pollFor(t, s, wait, nil)
+				if err := s.Close(t.Context()); err != nil || b.committed.Load() != want {
+					t.Errorf("%v after a Seek to %d, the group is at offset %d; error: %v", wait, seek, b.committed.Load(), err)
+				}
+			})
+		}
+	}
+}
