@@ -14,11 +14,16 @@ import (
 // windowBatches is how many of a producer's batches a partition remembers for deduplication.
 const windowBatches = 5
 
+// pipelineIdleMax is how long an idle partition assumes that the broker still knows the producer. It is far below any
+// useful producer.id.expiration.ms.
+const pipelineIdleMax = 5 * time.Second
+
 // partition sends one partition's batches in order. It is guarded by Producer.mu.
 //
 // After any error it waits for all outstanding responses and resends from the oldest batch with the same
 // sequence numbers. That batch goes alone until it is acknowledged: a broker that does not know the
-// producer accepts any first sequence number, so a later batch could otherwise overtake it.
+// producer accepts any first sequence number, so a later batch could otherwise overtake it. The first
+// batch after a pause also goes alone, because the broker forgets an idle producer.
 type partition struct {
 	producer *Producer
 	topic    *topicState
@@ -28,9 +33,10 @@ type partition struct {
 	queue     []*batch
 	sent      int // queue[:sent] were sent since the last rewind
 	inFlight  int
-	conn      *conn // of the batches in flight
-	pipelined bool  // the last response was a success
-	lingering bool  // the newest batch is held back
+	conn      *conn     // of the batches in flight
+	pipelined bool      // the last response was a success
+	busyAt    time.Time // when the last acknowledged batch was created
+	lingering bool      // the newest batch is held back
 	rewinding bool
 	backoff   bool // wait for the first tick after retryAt
 	retryAt   time.Time
@@ -177,6 +183,7 @@ func (p *partition) settle(b *batch, err error) {
 	switch {
 	case err == nil:
 		b.done, p.lastErr, p.delay = true, nil, backoff{}
+		p.busyAt = b.created
 	case retriable(err) || errors.Is(err, ErrCorrupt): // the batch was corrupted on its way
 		p.backOff(err)
 		if p.lastErr == nil || !errors.Is(err, errAbandoned) { // that would hide the cause, such as a rejected password

@@ -112,6 +112,9 @@ func (p *Producer) forget(t *topicState) {
 
 func (p *partition) tick(now time.Time, deleted bool) {
 	p.backoff = p.backoff && now.Before(p.retryAt) && !p.delay.outdated(p.producer.view)
+	if p.inFlight == 0 && now.Sub(p.busyAt) > pipelineIdleMax {
+		p.pipelined = false
+	}
 	if len(p.queue) == 0 {
 		return
 	}
