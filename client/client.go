@@ -56,6 +56,20 @@ type Config struct {
 	Hooks Hooks
 }
 
+func (c *Config) check() error {
+	switch {
+	case len(c.Brokers) == 0:
+		return errors.New("Config.Brokers is empty")
+	case c.ReadCommitted && c.ReadUncommitted:
+		return errors.New("Config sets both ReadCommitted and ReadUncommitted")
+	}
+	return cmp.Or(
+		checkLength("ClientID", c.ClientID, clientIDBytesMax),
+		checkTimeout("RetryTimeout", c.RetryTimeout),
+		checkTimeout("BrokerTimeout", c.BrokerTimeout),
+	)
+}
+
 // Record is a record to produce, or one that was consumed.
 type Record struct {
 	Topic string
@@ -104,11 +118,8 @@ type Client struct {
 // Dial connects to a cluster. It tries config.Brokers in order, passes one that is silent for a second, and fails if
 // none responds.
 func Dial(ctx context.Context, config Config) (*Client, error) {
-	if len(config.Brokers) == 0 || len(config.ClientID) > clientIDBytesMax || min(config.RetryTimeout, config.BrokerTimeout) < 0 {
-		return nil, fmt.Errorf("%w: Config needs a broker, no negative timeout and a ClientID of at most %d bytes", ErrInvalidRequest, clientIDBytesMax)
-	}
-	if config.ReadCommitted && config.ReadUncommitted {
-		return nil, fmt.Errorf("%w: Config sets both ReadCommitted and ReadUncommitted", ErrInvalidRequest)
+	if err := config.check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	}
 	config.Brokers = slices.Clone(config.Brokers)
 	config.ClientID = cmp.Or(config.ClientID, "ringlog-go")
@@ -163,7 +174,15 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 			break
 		}
 	}
-	return fmt.Errorf("%w (last error: %w)", context.Cause(ctx), last)
+	return withLastError(context.Cause(ctx), last)
+}
+
+// withLastError adds to the error that ended a wait the failure that caused the wait, if there is one.
+func withLastError(err, last error) error {
+	if last == nil {
+		return err
+	}
+	return fmt.Errorf("%w (last error: %w)", err, last)
 }
 
 // callAny sends a request that any broker can serve.

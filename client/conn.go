@@ -3,8 +3,10 @@ package client
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -210,7 +212,7 @@ func (c *conn) dial() (net.Conn, error) {
 
 func (c *conn) serve() (err error) {
 	if c.socket, err = c.dial(); err != nil {
-		return err
+		return c.explainMismatch(err, false)
 	}
 	if err := c.handshake(); err != nil {
 		return fmt.Errorf("native protocol handshake: %w", err)
@@ -231,6 +233,21 @@ func (c *conn) serve() (err error) {
 	return err
 }
 
+// explainMismatch adds a hint if the peer has closed a new connection or has responded in another protocol. Other errors,
+// such as a reset or a TLS alert, say nothing about the address. dialed is set if TLS and SASL, if any, have succeeded.
+func (c *conn) explainMismatch(err error, dialed bool) error {
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case !notTLS && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, wire.ErrMalformed):
+		return err
+	case c.pool.config.TLS == nil:
+		return fmt.Errorf("%w (does the broker require TLS, and is this its native-addr?)", err)
+	case !dialed:
+		return fmt.Errorf("%w (does the broker use TLS, and is this its native-addr?)", err)
+	}
+	return fmt.Errorf("%w (is this the broker's native-addr?)", err)
+}
+
 func (c *conn) handshake() error {
 	var codec wire.Codec
 	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version, ClientID: c.pool.config.ClientID}
@@ -239,7 +256,7 @@ func (c *conn) handshake() error {
 	}
 	var f frame
 	if err := f.read(c.socket); err != nil {
-		return fmt.Errorf("%w (is this the broker's native-addr?)", err)
+		return c.explainMismatch(err, true)
 	}
 	if f.Code == wire.CodeUnsupported {
 		return fmt.Errorf("%w; this client needs version %d, so upgrade a broker that is older than Ringlog 0.3.0", f.err(), wire.Version)

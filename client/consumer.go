@@ -170,10 +170,17 @@ func (c *ConsumerConfig) normalize() error {
 		return errors.New("an InstanceID needs a Group")
 	case c.Group == "" && (c.OnAssigned != nil || c.OnRevoked != nil || c.OnLost != nil):
 		return errors.New("OnAssigned, OnRevoked and OnLost need a Group")
-	case max(len(c.Group), len(c.InstanceID), len(c.TopicPattern), len(c.Rack)) > math.MaxInt16:
-		return errors.New("group name, InstanceID, TopicPattern or Rack is too long")
-	case c.MaxPollInterval < 0 || c.MaxPollRecords < 0 || c.PrefetchBytes < 0:
-		return errors.New("negative MaxPollInterval, MaxPollRecords or PrefetchBytes")
+	}
+	if err := cmp.Or(
+		checkLength("Group", c.Group, math.MaxInt16),
+		checkLength("InstanceID", c.InstanceID, math.MaxInt16),
+		checkLength("TopicPattern", c.TopicPattern, math.MaxInt16),
+		checkLength("Rack", c.Rack, math.MaxInt16),
+		checkTimeout("MaxPollInterval", c.MaxPollInterval),
+		checkNotNegative("MaxPollRecords", c.MaxPollRecords),
+		checkNotNegative("PrefetchBytes", c.PrefetchBytes),
+	); err != nil {
+		return err
 	}
 	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
 	c.Partitions = maps.Clone(c.Partitions)

@@ -75,8 +75,11 @@ type reset struct {
 }
 
 func (r *reset) validate() error {
-	if r.AllCommitted == (len(r.Topics)+len(r.Partitions) > 0) {
-		return fmt.Errorf("%w: ResetConfig needs either AllCommitted, or Topics or Partitions", ErrInvalidRequest)
+	switch selected := len(r.Topics)+len(r.Partitions) > 0; {
+	case r.AllCommitted && selected:
+		return fmt.Errorf("%w: ResetConfig.AllCommitted cannot be combined with Topics or Partitions", ErrInvalidRequest)
+	case !r.AllCommitted && !selected:
+		return fmt.Errorf("%w: ResetConfig selects no partition; set AllCommitted, Topics or Partitions", ErrInvalidRequest)
 	}
 	for _, to := range append(slices.Collect(maps.Values(r.Partitions)), r.To) {
 		if err := to.check(); err != nil {

@@ -3,8 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -52,6 +55,36 @@ type ProducerConfig struct {
 	TransactionTimeout time.Duration
 }
 
+func (c *ProducerConfig) normalize() error {
+	c.BufferBytes = cmp.Or(c.BufferBytes, 32<<20)
+	c.MaxBlock = cmp.Or(c.MaxBlock, time.Minute)
+	c.DeliveryTimeout = cmp.Or(c.DeliveryTimeout, 2*time.Minute)
+	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, time.Minute)
+	err := cmp.Or(
+		checkNotNegative("BatchBytes", c.BatchBytes),
+		checkNotNegative("BufferBytes", c.BufferBytes),
+		checkNotNegative("Linger", c.Linger),
+		checkTimeout("MaxBlock", max(c.MaxBlock, 0)),
+		checkTimeout("DeliveryTimeout", c.DeliveryTimeout),
+		checkTimeout("TransactionTimeout", c.TransactionTimeout),
+		checkAtMost("TransactionTimeout", c.TransactionTimeout, math.MaxInt32*time.Millisecond),
+		checkLength("TransactionalID", c.TransactionalID, math.MaxInt16),
+	)
+	switch {
+	case err != nil:
+		return err
+	case c.Acks > AcksNone:
+		return fmt.Errorf("ProducerConfig.Acks is %d, which is not AcksAll, AcksLeader or AcksNone", c.Acks)
+	case c.Acks != AcksAll && c.TransactionalID != "":
+		return errors.New("a TransactionalID needs AcksAll")
+	case c.ManualPartition && c.Partitioner != nil:
+		return errors.New("ProducerConfig sets both ManualPartition and Partitioner")
+	case c.Linger >= c.DeliveryTimeout:
+		return fmt.Errorf("ProducerConfig.Linger (%v) must be below DeliveryTimeout (%v)", c.Linger, c.DeliveryTimeout)
+	}
+	return nil
+}
+
 // batchBytesFor bounds the batch that a record joins. A broker writes a batch of 512 KiB once, and a smaller one often
 // twice. Small records still get small batches, because a queue's worker receives a whole batch for a few jobs.
 func (c *ProducerConfig) batchBytesFor(recordBytes int) int {
@@ -74,7 +107,7 @@ type Producer struct {
 	client  *Client
 	config  ProducerConfig
 	codec   record.Codec
-	serial  int64 // names it in the log
+	serial  int64 // keeps its warnings apart from those of other producers
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	conns   *pool
@@ -104,20 +137,8 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	if !ok {
 		return nil, fmt.Errorf("%w: compression %q is not none, gzip, snappy, lz4 or zstd", ErrInvalidRequest, config.Compression)
 	}
-	if config.BatchBytes < 0 || config.BufferBytes < 0 || config.DeliveryTimeout < 0 {
-		return nil, fmt.Errorf("%w: negative BatchBytes, BufferBytes or DeliveryTimeout", ErrInvalidRequest)
-	}
-	if config.Acks > AcksNone || config.Acks != AcksAll && config.TransactionalID != "" {
-		return nil, fmt.Errorf("%w: Acks must be AcksAll, or without a TransactionalID AcksLeader or AcksNone", ErrInvalidRequest)
-	}
-	if config.ManualPartition && config.Partitioner != nil {
-		return nil, fmt.Errorf("%w: ProducerConfig sets both ManualPartition and Partitioner", ErrInvalidRequest)
-	}
-	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
-	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
-	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, 2*time.Minute)
-	if config.Linger < 0 || config.Linger >= config.DeliveryTimeout {
-		return nil, fmt.Errorf("%w: Linger (%v) must be at least 0 and below DeliveryTimeout (%v)", ErrInvalidRequest, config.Linger, config.DeliveryTimeout)
+	if err := config.normalize(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	}
 	p := &Producer{client: c, config: config, codec: codec, topics: map[[16]byte]*topicState{}, byName: map[string]*topicState{}}
 	p.view = c.metadata.current.Load()
@@ -147,14 +168,31 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	return p, nil
 }
 
+// topicNames returns the first few of the producer's topics, by which the reader of a warning can recognize it.
+func (p *Producer) topicNames() string {
+	const namesMax = 5
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var names []string
+	for _, t := range p.topics {
+		names = append(names, t.Name)
+	}
+	slices.Sort(names)
+	if len(names) > namesMax {
+		names = append(names[:namesMax], "...")
+	}
+	return strings.Join(names, ",")
+}
+
 // noResult goes with the error of a record that has no partition.
 var noResult = Result{Partition: -1, Offset: -1}
 
 // waiter is a call of Produce.
 type waiter struct {
-	index  int // of its record in the batch
-	result Result
-	done   chan error
+	partition *partition
+	index     int // of its record in the batch
+	result    Result
+	done      chan error
 }
 
 func newWaiter() any { return &waiter{done: make(chan error, 1)} }
@@ -184,7 +222,9 @@ func (p *Producer) produceAndWait(ctx context.Context, r *Record) (Result, error
 		defer p.waiters.Put(w)
 		return w.result, err
 	case <-ctx.Done():
-		return noResult, context.Cause(ctx)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return noResult, withLastError(context.Cause(ctx), w.partition.lastError())
 	}
 }
 
@@ -276,6 +316,7 @@ func (p *Producer) add(ctx context.Context, r *Record, to recipient) (*conn, err
 	}
 	b.builder.Append(b.timestampMillis(r.Timestamp), r.Key, r.Value, r.Headers...)
 	if awaited {
+		to.waiter.partition = part
 		to.waiter.index, b.waiters = len(b.callbacks), append(b.waiters, to.waiter)
 	}
 	if to.unwatched && to.callback != nil {

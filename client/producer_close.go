@@ -15,13 +15,14 @@ var errAbortedByClient = fmt.Errorf("%w: Client.Close has aborted the open trans
 
 // closeState is guarded by Producer.mu.
 type closeState struct {
-	closed    bool          // no more records are admitted
-	drained   chan struct{} // closed when, after that, all records have a result
-	stopped   chan struct{} // closed when the connections have ended and the remaining records have failed
-	ended     chan struct{} // closed when all callbacks have returned and the goroutines have ended
-	closeErr  error
-	concluded bool // the first Close has noted its result
-	abandoned int  // records that failed because the producer stopped
+	closed       bool          // no more records are admitted
+	drained      chan struct{} // closed when, after that, all records have a result
+	stopped      chan struct{} // closed when the connections have ended and the remaining records have failed
+	ended        chan struct{} // closed when all callbacks have returned and the goroutines have ended
+	closeErr     error
+	concluded    bool  // the first Close has noted its result
+	abandoned    int   // records that failed because the producer stopped
+	abandonedErr error // why those were being retried
 
 	admitting    context.Context // ends when closed is set
 	endAdmission context.CancelFunc
@@ -45,7 +46,8 @@ func (p *Producer) Close(ctx context.Context) error {
 // closeWithClient is the part of Client.Close, which has no result.
 func (p *Producer) closeWithClient(ctx context.Context, awaitCallbacks bool) {
 	if err := p.close(ctx, awaitCallbacks, errAbortedByClient); err != nil && !errors.Is(err, errAbortedByClient) { // that has its own warning
-		p.client.log.warn("closing the client has left records unfinished", "producer", p.serial, "error", err)
+		p.client.log.warn("closing the client has left records unfinished",
+			"producer", p.serial, "topics", p.topicNames(), "transactional_id", p.config.TransactionalID, "error", err)
 	}
 }
 
@@ -158,9 +160,9 @@ func (p *Producer) closeResult(ctx context.Context, awaitedCallbacks bool) error
 	err := p.closeErr
 	switch {
 	case p.abandoned > 0:
-		err = joinErrors(fmt.Errorf("%w: gave up %d unacknowledged records", ErrClosed, p.abandoned), err)
+		err = joinErrors(withLastError(fmt.Errorf("%w: gave up %d unacknowledged records", ErrClosed, p.abandoned), p.abandonedErr), err)
 	case p.settled < p.created:
-		err = joinErrors(fmt.Errorf("%w: gave up the unacknowledged records", ErrClosed), err)
+		err = joinErrors(withLastError(fmt.Errorf("%w: gave up the unacknowledged records", ErrClosed), p.lastError()), err)
 	case !p.concluded:
 		err = joinErrors(fmt.Errorf("%w: gave up waiting for another call of Close", ErrClosed), err)
 	}

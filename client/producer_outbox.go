@@ -138,7 +138,10 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 	if p.closed {
 		return ErrClosed
 	}
-	return err
+	if err != nil {
+		return withLastError(err, p.lastError())
+	}
+	return nil
 }
 
 // unblock removes a call from those that wait for space.
@@ -180,7 +183,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 		p.mu.Lock()
 		p.flushes = slices.DeleteFunc(p.flushes, func(other *flush) bool { return other == f })
 		if f.remaining > 0 {
-			return context.Cause(ctx)
+			return withLastError(context.Cause(ctx), p.lastError())
 		}
 		failure = f.err
 	}
@@ -215,6 +218,7 @@ func (p *Producer) finish(done []*batch) {
 		p.undeliveredFailed += records
 		if errors.Is(b.err, ErrClosed) {
 			p.abandoned += records
+			p.abandonedErr = cmp.Or(p.abandonedErr, b.partition.lastError())
 		}
 		if b.unwatched {
 			p.report(b.err)

@@ -31,7 +31,8 @@ func (p *Producer) maintain() {
 		case now := <-warnings.C:
 			if watch.stuck(p, now) {
 				p.running.Go(func() {
-					p.client.log.warn("a producer's callbacks have not returned, and hold up the later ones", "producer", p.serial)
+					p.client.log.warn("a producer's callbacks have not returned, and hold up the later ones",
+						"producer", p.serial, "topics", p.topicNames(), "transactional_id", p.config.TransactionalID)
 				})
 			}
 			if stalled := p.stalled(now); stalled != nil {
@@ -59,6 +60,26 @@ func (p *Producer) stalled(now time.Time) *PartitionError {
 		}
 	}
 	return nil
+}
+
+// lastError returns why a partition that holds records is retrying them, or nil if none is. REQUIRES: p.mu.
+func (p *Producer) lastError() error {
+	for _, t := range p.topics {
+		for _, part := range t.partitions {
+			if part.lastErr != nil && len(part.queue) > 0 {
+				return part.lastError()
+			}
+		}
+	}
+	return nil
+}
+
+// lastError is not a PartitionError, because the call that reports it may have waited for other partitions too.
+func (p *partition) lastError() error {
+	if p.lastErr == nil {
+		return nil
+	}
+	return fmt.Errorf("%v: %w", TopicPartition{p.topic.Name, p.id.Number}, p.lastErr)
 }
 
 func (p *Producer) tick(now time.Time) {
@@ -146,10 +167,7 @@ func (p *partition) tick(now time.Time, deleted bool) {
 // Copies of those therefore stay in the queue as fillers, for as long as such a batch does. Otherwise the sequence
 // numbers start over. A transaction needs neither, because it has failed and its abort bumps the epoch.
 func (p *partition) expire(now time.Time) {
-	err := ErrTimeout
-	if p.lastErr != nil {
-		err = fmt.Errorf("%w (last error: %w)", err, p.lastErr)
-	}
+	err := withLastError(ErrTimeout, p.lastErr)
 	renumbers := p.queue[0].sequenced && p.producer.txn.coordinator == nil
 	fills := renumbers && slices.ContainsFunc(p.queue, func(b *batch) bool { return b.maybeStored && !b.done && !b.expired(now) })
 	var fillers []*batch

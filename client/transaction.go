@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
@@ -81,13 +79,9 @@ func (p *Producer) initID(ctx context.Context) (err error) {
 		p.id, err = c.newProducerID(ctx)
 		return err
 	}
-	timeout := cmp.Or(p.config.TransactionTimeout, time.Minute).Milliseconds()
-	if len(id) > math.MaxInt16 || timeout <= 0 || timeout > math.MaxInt32 {
-		return fmt.Errorf("%w: TransactionalID is too long or TransactionTimeout is out of range", ErrInvalidRequest)
-	}
 	p.txn.coordinator = &coordinator{client: c, conns: c.conns, group: id, keyType: wire.TransactionCoordinator}
 	p.txn.endLock = newWaitLock()
-	p.txn.init = wire.InitProducer{TransactionalID: id, TimeoutMillis: int32(timeout)}
+	p.txn.init = wire.InitProducer{TransactionalID: id, TimeoutMillis: int32(p.config.TransactionTimeout.Milliseconds())}
 	return p.nextTransaction(ctx, wire.KindInitProducer, &p.txn.init, outcomeOpen)
 }
 
@@ -182,7 +176,12 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting boo
 	id := wire.Transaction{TransactionalID: p.config.TransactionalID, Producer: wire.Producer{ID: p.id, Epoch: p.epoch}}
 	p.mu.Unlock()
 	p.flushTransaction(ctx)
-	return id, cmp.Or(err, context.Cause(ctx), context.Cause(p.ctx))
+	if err == nil && ctx.Err() != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return id, withLastError(context.Cause(ctx), p.lastError())
+	}
+	return id, cmp.Or(err, context.Cause(p.ctx))
 }
 
 // CommitTransaction atomically commits the records produced since the last commit or abort and the positions of the

@@ -136,10 +136,18 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 
 func (c *WorkerConfig) normalize() error {
 	switch {
-	case c.Group == "" || len(c.Group) > math.MaxInt16 || len(c.Topics) == 0:
-		return fmt.Errorf("a worker needs Topics and a Group of at most %d bytes", math.MaxInt16)
-	case min(c.Concurrency, c.Prefetch) < 0 || max(c.Concurrency, c.Prefetch) > workerJobsMax || c.StopTimeout < 0:
-		return fmt.Errorf("a worker needs a Concurrency and Prefetch of 0 to %d, and no negative StopTimeout", workerJobsMax)
+	case c.Group == "":
+		return errors.New("a worker needs a Group")
+	case len(c.Topics) == 0:
+		return errors.New("a worker needs Topics")
+	}
+	if err := cmp.Or(
+		checkLength("Group", c.Group, math.MaxInt16),
+		checkAtMost("Concurrency", c.Concurrency, workerJobsMax),
+		checkAtMost("Prefetch", c.Prefetch, workerJobsMax),
+		checkTimeout("StopTimeout", c.StopTimeout),
+	); err != nil {
+		return err
 	}
 	c.Topics, c.Concurrency, c.StopTimeout = slices.Clone(c.Topics), max(c.Concurrency, 1), cmp.Or(c.StopTimeout, 10*time.Second)
 	return nil

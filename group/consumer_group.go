@@ -83,7 +83,7 @@ func (m *Machine) consumerGroupOf(c call, id string, join bool) (*consumerGroup,
 	case !join && g == nil:
 		return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
 	case !join || g != nil && (g.share != nil || g.streams != nil):
-		return nil, fmt.Errorf("%w: %q is not a consumer group", ErrGroupNotFound, id)
+		return nil, &TypeError{id, "is not a consumer group"}
 	case g != nil && g.classic != nil && !g.classic.isEmpty():
 		return m.upgrade(c, g)
 	}

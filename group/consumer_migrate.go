@@ -1,7 +1,6 @@
 package group
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -112,7 +111,7 @@ func encodeConsumerAssignment(image *meta.Image, metadata []byte, partitions ass
 func (m *Machine) upgrade(c call, g *group) (*consumerGroup, error) {
 	classic := g.classic
 	refuse := func(reason string) (*consumerGroup, error) {
-		return nil, fmt.Errorf("%w: %q is a classic group and cannot become a consumer group: %s", ErrGroupNotFound, g.id, reason)
+		return nil, &TypeError{g.id, "is a classic group and cannot become a consumer group: " + reason}
 	}
 	switch {
 	case !m.config.Consumer.Migration.upgrades():

@@ -81,14 +81,14 @@ func (m *Machine) shareGroupOf(id string) (*shareGroup, error) {
 	case g == nil:
 		return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
 	case g.share == nil:
-		return nil, fmt.Errorf("%w: %q is not a share group", ErrGroupNotFound, id)
+		return nil, &TypeError{id, "is not a share group"}
 	default:
 		return g.share, nil
 	}
 }
 
 func errShareGroup(id string) error {
-	return fmt.Errorf("%w: %q is a share group", ErrGroupNotFound, id)
+	return &TypeError{id, "is a share group"}
 }
 
 func (m *Machine) makeShareGroup(id string) *shareGroup {

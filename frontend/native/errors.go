@@ -98,6 +98,9 @@ const messageBytesMax = 512
 func appendResponse(codec *wire.Codec, dst []byte, h wire.Header, response wire.Message, err error) []byte {
 	if h.Code = codeOf(err); err != nil {
 		text := err.Error()
+		if other, ok := errors.AsType[*group.TypeError](err); ok {
+			text = fmt.Sprintf("the name belongs to a group of another type: %q %s", other.GroupID, other.Reason)
+		}
 		response = &wire.Failure{Message: text[:min(len(text), messageBytesMax)]}
 	}
 	dst = codec.AppendFrame(dst, h, response)
