@@ -149,6 +149,9 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	s.conns = newPool(s.ctx, c, s.inbox.onPush)
 	s.timer = time.AfterFunc(0, s.inbox.invalidate)
 	if config.Group != "" {
+		if config.ManualCommit {
+			s.input.trace = ledgers.addInput(c, config.Group)
+		}
 		s.member = startMember(s)
 	}
 	release, err := c.adopt(s.Close)
@@ -380,6 +383,7 @@ func (s *Consumer) Close(ctx context.Context) error {
 }
 
 func (s *Consumer) close(ctx context.Context) error {
+	defer s.closeInput()
 	s.beginClose(ErrClosed)
 	defer s.conns.wait()
 	defer s.cancel(ErrClosed)

@@ -30,6 +30,7 @@ type closeState struct {
 
 // Close flushes the producer and releases it. An open transaction is aborted. The error says whether records were given
 // up or failed without a callback. Further calls, also after Client.Close, return it again.
+// A commit that timed out may have taken effect instead, which is no error. AbortTransaction tells whether it has.
 //
 // If ctx has already ended, or is canceled during the call, Close continues for up to 5 seconds. Records that are still
 // unacknowledged then, or just before the deadline of ctx, fail with ErrClosed. Close does not wait longer for a
@@ -139,6 +140,9 @@ func (p *Producer) finishSending(ctx context.Context, ifAborted error) {
 	p.mu.Unlock()
 	if p.txn.coordinator != nil {
 		err = cmp.Or(p.AbortTransaction(ctx), ifAborted)
+		if errors.Is(err, ErrAlreadyCommitted) { // the transaction has ended as the application asked
+			err = nil
+		}
 	}
 	p.mu.Lock()
 	p.closeErr, p.concluded = joinErrors(p.closeErr, err), true

@@ -188,7 +188,8 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting boo
 // given consumers. The next record begins a new transaction. After an error, call AbortTransaction.
 //
 // It returns ErrTransactionState if output for the consumers' records was aborted and has not been repeated. Passing
-// them to AbortTransaction then rewinds them.
+// them to AbortTransaction then rewinds them. It also does if the transaction may hold output for the uncommitted
+// records of a consumer that was closed or replaced, which the group will read again.
 func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer) error {
 	return p.endTransaction(ctx, consumers, false, func(id wire.Transaction) error {
 		t := &p.txn
@@ -197,6 +198,10 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 			return fmt.Errorf("%w: it is being aborted", ErrTransactionState)
 		case t.failed != nil:
 			return t.failed
+		case !t.commitSent:
+			if err := ledgers.checkOutput(t.ledger, consumers); err != nil {
+				return err
+			}
 		}
 		if len(consumers) > 0 {
 			t.ledger.noteSealed()

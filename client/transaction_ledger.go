@@ -69,6 +69,10 @@ type ledgerSet struct {
 	all       []*ledger
 	closed    []*ledger // oldest first
 	forgotten tick      // the last write of a ledger that was dropped
+
+	inputs          []*inputTrace // of open consumers
+	orphans         []*inputTrace // of closed consumers with pending input, oldest first
+	forgottenOrphan tick          // when the last one that was dropped had been closed
 }
 
 // output summarizes the records of one transaction.
@@ -120,10 +124,14 @@ type ledger struct {
 	claimed   tick // when the producer was last passed a consumer
 	sealed    tick // when a commit that names consumers began to end the open transaction
 	closed    bool
+
+	lastEnd      tick // of the previous transaction, or when the producer was created
+	hasCommitted bool
 }
 
 func (s *ledgerSet) add(c *Client, key transactionKey) *ledger {
 	l := &ledger{key: key, client: weak.Make(c), created: logicalClock.Add(1)}
+	l.lastEnd = l.created
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all = append(s.all, l)
@@ -189,13 +197,15 @@ func (l *ledger) noteEnd(committed bool) {
 	defer l.mu.Unlock()
 	ended := l.open
 	l.open, l.sealed = output{hashes: ended.hashes[:0]}, 0
+	l.lastEnd = logicalClock.Add(1)
 	if committed {
+		l.hasCommitted = true
 		if n := len(l.aborted); n > 0 && !l.aborted[n-1].settled && ended.records > 0 {
 			l.noteRepeats(&ended)
 		}
 		return
 	}
-	ended.ended, ended.hashes = logicalClock.Add(1), slices.Clone(ended.hashes)
+	ended.ended, ended.hashes = l.lastEnd, slices.Clone(ended.hashes)
 	if ended.records == 0 { // the work may have failed before its first record
 		ended.began, ended.wrote = ended.ended, ended.ended
 	}
@@ -229,6 +239,7 @@ type pendingInput struct {
 	last   tick // when Poll was last called or returned records
 	links  []transactionLink
 	client weak.Pointer[Client] // set with the first link
+	trace  *inputTrace          // nil without ManualCommit; never changes
 }
 
 // transactionLink says when a consumer was first and last used with a transactional ID.
@@ -245,9 +256,13 @@ func (in *pendingInput) notePoll(returnsRecords bool) {
 	case in.first != 0 && in.second == 0:
 		in.second = in.last
 	}
+	in.publish()
 }
 
-func (in *pendingInput) clear() { in.first, in.second = 0, 0 }
+func (in *pendingInput) clear() {
+	in.first, in.second = 0, 0
+	in.publish()
+}
 
 // linkTo returns nil if the consumer has not been used with that ID.
 func (in *pendingInput) linkTo(key transactionKey) *transactionLink {

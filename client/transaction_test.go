@@ -24,6 +24,9 @@ type copier struct {
 	producer     *client.Producer
 	spare        *client.Producer
 	polled       []client.Record
+	dropped      *client.Consumer
+	neighbor     *client.Consumer // of another group
+	closeClient  func()
 }
 
 func (c *copier) newProducer(suffix string) *client.Producer {
@@ -70,6 +73,31 @@ func (c *copier) step(step string) {
 	case "new-consumer":
 		c.check(c.consumer.Close(c.ctx))
 		c.consumer = c.newConsumer()
+	case "close-consumer":
+		c.check(c.consumer.Close(c.ctx))
+	case "open-consumer":
+		c.consumer = c.newConsumer()
+	case "consumer-in-other-client":
+		other := newFixture(c.TB, c.kafka, quietConfig(c.address), client.TopicConfig{Partitions: 1})
+		c.dropped, c.consumer = c.consumer, other.consumer(client.ConsumerConfig{Topics: []string{c.topic}, Group: c.topic, ManualCommit: true, MaxPollRecords: 1})
+		c.closeClient = other.Client.Close
+	case "close-client":
+		c.closeClient()
+	case "drop-consumer":
+		c.dropped, c.consumer = c.consumer, c.newConsumer()
+	case "close-dropped":
+		c.check(c.dropped.Close(c.ctx))
+	case "commit-both":
+		c.check(c.producer.CommitTransaction(c.ctx, c.consumer, c.dropped))
+	case "neighbor-poll":
+		c.neighbor = c.fixture.consumer(client.ConsumerConfig{Group: c.topic + "-neighbor", ManualCommit: true})
+		c.read(c.neighbor, 1)
+	case "neighbor-close":
+		c.check(c.neighbor.Close(c.ctx))
+	case "commit-neighbor-fails":
+		c.wantErr(c.producer.CommitTransaction(c.ctx, c.neighbor), client.ErrTransactionState)
+	case "commit-output-fails":
+		c.wantErr(c.producer.CommitTransaction(c.ctx), client.ErrTransactionState)
 	case "commit":
 		c.check(c.producer.CommitTransaction(c.ctx, c.consumer))
 		c.polled = nil
@@ -192,7 +220,25 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"poll send commit new-consumer poll send close other-id poll send commit-fails rewind",
 		"other-client poll send close other-client-and-id poll send commit-fails rewind",
 		"spare-in-other-client poll send abort send-elsewhere commit-fails rewind",
+		"poll send commit poll send new-consumer poll send commit-fails commit-fails rewind",
+		"poll send new-consumer poll send commit-fails rewind",
+		"poll send new-consumer commit-fails rewind",
+		"poll new-consumer send poll send commit-fails rewind",
+		"poll send new-consumer commit-output-fails abort",
+		"poll send commit poll send new-consumer commit-output-fails abort",
+		"poll send close-consumer neighbor-poll commit-neighbor-fails abort open-consumer",
+		"assigned neighbor-poll poll send new-consumer commit-neighbor-fails abort",
+		"poll send drop-consumer commit-fails rewind close-dropped",
+		"poll send close-consumer consumer-in-other-client poll send commit-fails rewind",
+		"close-consumer consumer-in-other-client poll send close-client open-consumer poll send commit-fails rewind",
 		// Correct programs.
+		"poll send commit new-consumer poll send commit",
+		"assigned poll new-consumer poll send commit",
+		"poll send abort new-consumer poll send commit",
+		"poll send plain-commit new-consumer commit-output",
+		"poll send drop-consumer commit-both close-dropped",
+		"neighbor-poll poll send neighbor-close commit",
+		"poll send commit neighbor-poll poll send neighbor-close commit-output plain-commit",
 		"poll poll send-reversed abort send-all commit",
 		"spare-in-other-client poll unrelated-write-elsewhere unrelated-abort poll send-all commit",
 		"spare-in-other-client poll unrelated-write-elsewhere other-id poll send-all commit unrelated-abort",

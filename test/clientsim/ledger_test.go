@@ -37,7 +37,6 @@ type send struct {
 
 	processed bool // by a member of readersGroup
 	worked    bool // by a handler that returned nil
-	mayRepeat bool // the pipeline's own mistake can give it a second output
 }
 
 // origin is what the ledger keeps of a producer.

@@ -12,7 +12,7 @@ import (
 const pipelineGroup = "pipeline"
 
 // pipeline copies most records of eventsTopic to outputTopic in a transaction. Whatever it does with its producer and its
-// consumer, each of those must get an output, and only one unless the pipeline itself has caused a second.
+// consumer, each of those must get an output, and only one.
 type pipeline struct {
 	*actor
 	id  string
@@ -47,7 +47,7 @@ func pipelineRole(p *process, name string) role {
 				l.checkNoInputSkipped(log, outputs)
 			}
 			for input, count := range outputs {
-				if count > 1 && !input.mayRepeat && !l.lostOffsets[pipelineGroup] {
+				if count > 1 && !l.lostOffsets[pipelineGroup] {
 					l.world.failf("repeated", "the pipeline has %d outputs for record %d", count, input.id)
 				}
 			}
@@ -240,8 +240,8 @@ func (x *pipeline) makeMistake() bool {
 			x.commitOutside("CommitOffsets", func(ctx context.Context) error { return x.in.consumer.CommitOffsets(ctx, offsets) })
 		}
 		return false
-	case "replaces its consumer": // the transaction may still commit, without the offsets of its inputs
-		x.allowRepeats()
+	case "replaces its consumer": // the transaction keeps the outputs, and the group reads their inputs again
+		x.batch = nil
 		x.closeConsumer()
 		return false
 	case "dawdles":
@@ -292,12 +292,4 @@ func (x *pipeline) commitOutside(what string, commit func(context.Context) error
 		x.world.ledger.noteLostOffsets(pipelineGroup)
 	}
 	x.closeConsumer()
-}
-
-func (x *pipeline) allowRepeats() {
-	x.world.ledger.locked(func() {
-		for _, input := range x.batch {
-			input.mayRepeat = true
-		}
-	})
 }

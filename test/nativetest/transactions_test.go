@@ -186,6 +186,7 @@ func TestTransactionalOffsets(t *testing.T) {
 	t.Parallel()
 	run(t, quickGroups(),
 		abortFindsUnnoticedCommit,
+		closeAcceptsUnnoticedCommit,
 		offsetsFollowCoordinator,
 		rewindSurvivesReconnect,
 		rebalanceFailsOpenTransaction,
@@ -194,6 +195,22 @@ func TestTransactionalOffsets(t *testing.T) {
 
 // An abort after a commit that took effect unnoticed must say so, and must not rewind the consumer.
 func abortFindsUnnoticedCommit(f *fixture) {
+	p, c := commitUnnoticed(f)
+	f.wantErr(p.AbortTransaction(f.ctx, c), client.ErrAlreadyCommitted)
+	f.wantNext(c, 1)
+	f.wantCommitted(1)
+}
+
+// For Close, such a commit is a success.
+func closeAcceptsUnnoticedCommit(f *fixture) {
+	p, c := commitUnnoticed(f)
+	f.check(p.Close(f.ctx))
+	f.wantNext(c, 1)
+	f.wantCommitted(1)
+}
+
+// commitUnnoticed commits the first of two records, and cancels the call before the response arrives.
+func commitUnnoticed(f *fixture) (*client.Producer, *client.Consumer) {
 	f.create(1)
 	f.store(0, 0, 2)
 	p, c := f.transactional(), f.member(client.ConsumerConfig{ManualCommit: true, MaxPollRecords: 1})
@@ -206,10 +223,7 @@ func abortFindsUnnoticedCommit(f *fixture) {
 	f.await("the commit", func() bool { return held.Load() == 1 })
 	cancel()
 	f.wantErr(f.receive(commit), context.Canceled)
-	release()
-	f.wantErr(p.AbortTransaction(f.ctx, c), client.ErrAlreadyCommitted)
-	f.wantNext(c, 1)
-	f.wantCommitted(1)
+	return p, c
 }
 
 // A coordinator that moves while offsets are added to a transaction must be found again.
