@@ -142,6 +142,9 @@ func (s *Consumer) endTransaction(state outcomeState) {
 	if state == outcomeCommitted && !ended.stored { // committed without this consumer, whose input stays pending
 		return
 	}
+	if state != outcomeCommitted && !ended.outcome.hasRecords.Load() {
+		ledgers.noteRewind(&s.input)
+	}
 	s.lostPolled = false
 	s.input.clear()
 	for _, c := range s.cursors {

@@ -41,8 +41,9 @@ const (
 
 // outcome tells consumers how a transaction has ended, also if the call that ended it did not name them.
 type outcome struct {
-	producer context.Context
-	known    atomic.Uint32
+	producer   context.Context
+	known      atomic.Uint32
+	hasRecords atomic.Bool
 }
 
 func (o *outcome) state() outcomeState {
@@ -170,6 +171,7 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting boo
 	}
 	p.mu.Lock()
 	p.txn.ending = true
+	p.txn.outcome.hasRecords.Store(p.txn.used)
 	if aborting {
 		p.discardBuffered()
 	}

@@ -82,6 +82,7 @@ type output struct {
 	records      int
 	topic        uint64   // hash of the first record's topic
 	hashes       []uint32 // of the first records
+	orphaned     bool     // its input may have been rewound
 }
 
 // contains reports whether o has all records of other, in any order.

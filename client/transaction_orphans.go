@@ -4,6 +4,9 @@ package client
 // replaced, while it has pending input: the group reads that input again. Such input is called orphaned. The ledgers
 // therefore also trace each consumer that can take part in a transaction, and a commit compares its output with the
 // consumers that it does not name. An orphan fails at most one transaction of a producer, so an abort is the remedy.
+//
+// Input is also orphaned when the abort of one producer rewinds it while its output is in the transaction of another.
+// Only the abort of an empty transaction counts, or the producers of a pool would fail each other for ever.
 
 import (
 	"fmt"
@@ -15,8 +18,8 @@ import (
 // orphansMax bounds the closed consumers with pending input. A transaction older than a forgotten one cannot commit.
 const orphansMax = 1024
 
-var errInputOrphaned = fmt.Errorf("%w: cannot commit output whose consumer may have been closed or replaced, because its group "+
-	"reads the input again: call AbortTransaction with the current consumers", ErrTransactionState)
+var errInputOrphaned = fmt.Errorf("%w: cannot commit output whose consumer may have been closed, replaced or rewound, "+
+	"because the input will be read again: call AbortTransaction with the current consumers", ErrTransactionState)
 
 // inputTrace is what producers see of a consumer with Group and ManualCommit.
 type inputTrace struct {
@@ -71,6 +74,22 @@ func (s *Consumer) closeInput() {
 	ledgers.orphans = append(ledgers.orphans, t)
 }
 
+// noteRewind marks the open transactions that may hold output for input which Poll will return again.
+func (s *ledgerSet) noteRewind(in *pendingInput) {
+	if in.first == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.all {
+		if in.linkTo(l.key) != nil {
+			l.mu.Lock()
+			l.open.orphaned = l.open.orphaned || l.open.wrote >= in.first
+			l.mu.Unlock()
+		}
+	}
+}
+
 // checkOutput returns an error unless the open transaction of l may be committed with only the named consumers.
 func (s *ledgerSet) checkOutput(l *ledger, named []*Consumer) error {
 	s.mu.Lock()
@@ -81,7 +100,7 @@ func (s *ledgerSet) checkOutput(l *ledger, named []*Consumer) error {
 		return nil
 	}
 	orphaned := func(t *inputTrace) bool { return l.holdsOrphanedOutput(t, named) }
-	if l.open.began < s.forgottenOrphan || slices.ContainsFunc(s.orphans, orphaned) || slices.ContainsFunc(s.inputs, orphaned) {
+	if l.open.orphaned || l.open.began < s.forgottenOrphan || slices.ContainsFunc(s.orphans, orphaned) || slices.ContainsFunc(s.inputs, orphaned) {
 		return errInputOrphaned
 	}
 	return nil

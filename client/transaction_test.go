@@ -79,7 +79,8 @@ func (c *copier) step(step string) {
 		c.consumer = c.newConsumer()
 	case "consumer-in-other-client":
 		other := newFixture(c.TB, c.kafka, quietConfig(c.address), client.TopicConfig{Partitions: 1})
-		c.dropped, c.consumer = c.consumer, other.consumer(client.ConsumerConfig{Topics: []string{c.topic}, Group: c.topic, ManualCommit: true, MaxPollRecords: 1})
+		other.topic = c.topic
+		c.consumer = other.consumer(client.ConsumerConfig{Group: c.topic, ManualCommit: true, MaxPollRecords: 1})
 		c.closeClient = other.Client.Close
 	case "close-client":
 		c.closeClient()
@@ -231,7 +232,10 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"poll send drop-consumer commit-fails rewind close-dropped",
 		"poll send close-consumer consumer-in-other-client poll send commit-fails rewind",
 		"close-consumer consumer-in-other-client poll send close-client open-consumer poll send commit-fails rewind",
+		"assigned poll send swap rewind swap poll send commit-fails rewind",
 		// Correct programs.
+		"spare-in-other-client assigned poll send-elsewhere swap send rewind swap commit-output",
+		"assigned poll swap rewind swap poll send commit",
 		"poll send commit new-consumer poll send commit",
 		"assigned poll new-consumer poll send commit",
 		"poll send abort new-consumer poll send commit",
