@@ -34,7 +34,20 @@ func (s *Consumer) commitStartBeforeJoining(ctx context.Context) error {
 		s.firstTopics[t.ID] = len(t.Leaders)
 	}
 	to := &coordinator{client: s.client, conns: s.client.conns, group: s.config.Group}
-	err := s.client.retry(ctx, func(ctx context.Context) error { return s.commitStart(ctx, to) })
+	err := s.client.retry(ctx, func(ctx context.Context) error {
+		// The coordinator gives an added partition an offset only if the group already has one in that topic. So a
+		// partition that was added before the first commit needs another pass.
+		for {
+			known := s.subscribedPartitions()
+			committed, err := s.commitStart(ctx, to)
+			if err == nil && committed {
+				err = s.client.metadata.refreshFrom(ctx, "")
+			}
+			if err != nil || s.subscribedPartitions() == known {
+				return err
+			}
+		}
+	})
 	if p, ok := errors.AsType[*PartitionError](err); ok && p.Err == ErrDenied && !s.named(&cursor{TopicPartition: p.TopicPartition}) {
 		return nil // one match of the pattern must not keep the consumer from the others; Poll reports it
 	}
@@ -44,11 +57,11 @@ func (s *Consumer) commitStartBeforeJoining(ctx context.Context) error {
 	return fmt.Errorf("cannot store the start of group %q: %w", s.config.Group, err)
 }
 
-// commitStart makes one attempt to commit a start for each partition that has no offset.
-func (s *Consumer) commitStart(ctx context.Context, to *coordinator) error {
+// commitStart makes one attempt to commit a start for each partition that has no offset, and reports whether there was one.
+func (s *Consumer) commitStart(ctx context.Context, to *coordinator) (committed bool, err error) {
 	all, err := s.fetchSubscribed(ctx, to)
 	if err != nil {
-		return err
+		return false, err
 	}
 	s.noteSubscribed(all)
 	unstarted := slices.DeleteFunc(all, func(c *cursor) bool { return !c.lacksOffset() })
@@ -65,10 +78,17 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator) error {
 	}
 	for cursors := range slices.Chunk(resolved, startPartitionsMax) {
 		if err := to.exchangeOffsets(ctx, wire.KindCommit, wire.Member{Group: to.group, Epoch: -1}, cursors, func(*cursor, int64) {}); err != nil {
-			return err
+			return false, err
 		}
 	}
-	return resolveErr
+	return len(resolved) > 0, resolveErr
+}
+
+func (s *Consumer) subscribedPartitions() (count int) {
+	for _, t := range s.subscribedTopics() {
+		count += len(t.Leaders)
+	}
+	return count
 }
 
 // fetchSubscribed returns cursors at the group's offsets in all subscribed partitions. Any goroutine may call it.

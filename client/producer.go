@@ -267,8 +267,12 @@ func (p *Producer) produce(ctx context.Context, r *Record, to recipient) error {
 // noteRejected fails the transaction of a record that was not buffered. REQUIRES: p.mu.
 func (p *Producer) noteRejected(err error) {
 	// While a transaction ends, only the records of its own callbacks still belong to it.
-	if p.txn.failed == nil && (!p.txn.ending || p.runner.isCaller()) {
-		p.txn.failed = err
+	if p.txn.ending && !p.runner.isCaller() {
+		return
+	}
+	p.txn.failed = cmp.Or(p.txn.failed, err)
+	if p.txn.ledger != nil {
+		p.txn.ledger.noteRejected()
 	}
 }
 

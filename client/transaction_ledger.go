@@ -80,6 +80,7 @@ type output struct {
 	began, wrote tick // of the first and the last record
 	ended        tick
 	records      int
+	rejected     bool     // it also had a record that was not buffered
 	topic        uint64   // hash of the first record's topic
 	hashes       []uint32 // of the first records
 	orphaned     bool     // its input may have been rewound
@@ -183,6 +184,18 @@ func (l *ledger) noteRecord(r *Record) {
 	}
 	o.records++
 	o.wrote = logicalClock.Load()
+}
+
+// noteRejected counts a record that was not buffered as output, which is lost if the transaction is. Nothing has to
+// repeat it, because the application may well leave it out the next time.
+func (l *ledger) noteRejected() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	o := &l.open
+	o.wrote, o.rejected = logicalClock.Add(1), true
+	if o.began == 0 {
+		o.began = o.wrote
+	}
 }
 
 // noteSealed says that the open transaction is being committed together with its consumers.
@@ -392,7 +405,7 @@ func (a *audit) mayHavePredecessor() bool {
 // mayBePredecessor reports whether o, of such a producer, may be that output. REQUIRES: l.mu.
 func (a *audit) mayBePredecessor(l *ledger, o *output) bool {
 	sameTopic := a.output.records > 0 && o.topic == a.output.topic && l.key.cluster == a.own.key.cluster
-	return o.records > 0 && l.claimed <= o.wrote && (sameTopic || a.sharesClient(l))
+	return (o.records > 0 || o.rejected) && l.claimed <= o.wrote && (sameTopic || a.sharesClient(l))
 }
 
 func (a *audit) sharesClient(l *ledger) bool {

@@ -55,6 +55,8 @@ func (c *copier) step(step string) {
 		c.polled = append(c.polled, c.read(c.consumer, 1)...)
 	case "send":
 		c.write(c.producer, c.polled[len(c.polled)-1])
+	case "send-rejected":
+		c.wantErr(c.producer.ProduceAsync(c.ctx, client.Record{Topic: c.out + "-missing"}, nil), client.ErrUnknownTopic)
 	case "send-all":
 		for _, r := range c.polled {
 			c.write(c.producer, r)
@@ -203,6 +205,8 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"poll send close poll other-id send commit-fails rewind",
 		"poll send close same-id commit-fails rewind",
 		"poll send same-id poll send commit-fails rewind",
+		"poll send-rejected same-id poll send commit-fails rewind",
+		"poll send-rejected other-id poll send commit-fails rewind same-id",
 		"poll send other-client poll send commit-fails rewind",
 		"poll send other-id poll send commit-fails rewind same-id",
 		"poll send abort swap poll send commit-fails rewind",
