@@ -110,9 +110,12 @@ func (p *partition) transmit(b *batch) (err error) {
 		if err := b.build(); err != nil {
 			return err
 		}
-		if size := len(b.request.Batch); size > int(p.topic.BatchBytesMax) {
-			return fmt.Errorf("%w: %d bytes, the topic's limit (max.message.bytes) is %d", ErrTooLarge, size, p.topic.BatchBytesMax)
-		}
+	}
+	// A batch that may be stored is left to the broker, whose limit may have been raised again.
+	if size := len(b.request.Batch); size > int(p.topic.BatchBytesMax) && !b.maybeStored {
+		return fmt.Errorf("%w: %d bytes, the topic's limit (max.message.bytes) is %d", ErrTooLarge, size, p.topic.BatchBytesMax)
+	}
+	if !b.sequenced {
 		b.sequenced, p.sequence = true, (p.sequence+int32(len(b.callbacks)))&math.MaxInt32
 	}
 	if acks == AcksNone {

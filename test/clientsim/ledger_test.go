@@ -262,11 +262,11 @@ func (l *ledger) addBatch(log *partitionLog, batch record.Batch) {
 	l.world.must(reader.Err())
 }
 
-// isCommitted also counts a record whose topic was deleted while its transaction was open, unless that was aborted.
-// REQUIRES: the lock.
-func (l *ledger) isCommitted(at place) bool {
+// isCommitted judges a record whose topic was deleted while its transaction was open by what its program was told.
+// ifUnknown is the result if the program never learned that. REQUIRES: the lock.
+func (l *ledger) isCommitted(at place, ifUnknown bool) bool {
 	if at.visibility == undecided && !slices.Contains(l.live[at.log.Topic], at.log) {
-		return at.txn.outcome != history.Aborted
+		return at.txn.outcome == history.Committed || at.txn.outcome == history.Unknown && ifUnknown
 	}
 	return at.visibility == visible
 }

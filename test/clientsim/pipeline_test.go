@@ -33,7 +33,7 @@ func pipelineRole(p *process, name string) role {
 	l := &p.world.ledger
 	p.world.goals.add(consuming, func() (missing string) {
 		l.locked(func() {
-			outputs := l.countOutputs()
+			outputs := l.countOutputs(true)
 			if record := l.firstMissing(eventsTopic, func(_ *partitionLog, s *stored) bool { return outputs[s.send] > 0 || isFilteredOut(s.send) }); record != "" {
 				missing = "the pipeline has no output for " + record
 			}
@@ -42,11 +42,11 @@ func pipelineRole(p *process, name string) role {
 	})
 	l.locked(func() {
 		l.checks = append(l.checks, func() {
-			outputs := l.countOutputs()
+			outputs := l.countOutputs(true)
 			for _, log := range l.live[eventsTopic] {
 				l.checkNoInputSkipped(log, outputs)
 			}
-			for input, count := range outputs {
+			for input, count := range l.countOutputs(false) {
 				if count > 1 && !l.lostOffsets[pipelineGroup] {
 					l.world.failf("repeated", "the pipeline has %d outputs for record %d", count, input.id)
 				}
@@ -76,11 +76,11 @@ func (l *ledger) checkNoInputSkipped(log *partitionLog, outputs map[*send]int) {
 	}
 }
 
-// countOutputs counts the committed outputs of each input. REQUIRES: the lock.
-func (l *ledger) countOutputs() map[*send]int {
+// countOutputs counts the outputs of each input for which isCommitted is true. REQUIRES: the lock.
+func (l *ledger) countOutputs(ifUnknown bool) map[*send]int {
 	counts := map[*send]int{}
 	for _, s := range l.sends {
-		if s.input != nil && slices.ContainsFunc(s.places, l.isCommitted) {
+		if s.input != nil && slices.ContainsFunc(s.places, func(at place) bool { return l.isCommitted(at, ifUnknown) }) {
 			counts[s.input]++
 		}
 	}
