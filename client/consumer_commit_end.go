@@ -1,8 +1,9 @@
 package client
 
 // A committed offset past the end of the log would skip the records that arrive later. A commit therefore looks the end
-// up, during its turn, for each offset that the consumer does not know to be in the log. Commit and CommitOffsets reject
-// an offset past the end. Automatic commits and Close leave it out: it comes from a Seek, and Poll reports it.
+// up, during its turn, for each offset that the consumer does not know to be in the log. Commit, CommitOffsets and
+// CommitTransaction reject an offset past the end. Automatic commits and Close leave it out: it comes from a Seek, and
+// Poll reports it.
 
 import (
 	"cmp"

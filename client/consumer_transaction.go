@@ -32,6 +32,9 @@ func (s *Consumer) join(ctx context.Context, own *ledger, o *outcome, aborting b
 	}
 	defer s.state.release()
 	s.input.link(s.client, own)
+	if aborting && s.input.first != 0 {
+		own.noteRewind()
+	}
 	if o == nil || s.ending.outcome == o {
 		return nil
 	}
@@ -95,7 +98,11 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction, own *le
 		return false, nil
 	}
 	s.ending.sent = true
+	unchecked := commitTargets{}
 	for _, c := range cursors {
+		if c.mayBePastEnd(c.next.value) {
+			unchecked[c] = c.next.value
+		}
 		c.committed, c.sentOffset = -1, c.next.value
 	}
 	request := &wire.TxnCommit{Transaction: id, Offsets: wire.GroupOffsets{Positions: positionsOf(cursors)}}
@@ -106,6 +113,9 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction, own *le
 				return ErrFenced
 			}
 			if err := s.checkInputExists(cursors); err != nil {
+				return err
+			}
+			if err := s.checkEnds(ctx, unchecked); err != nil {
 				return err
 			}
 			var response wire.Positions

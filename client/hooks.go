@@ -79,7 +79,7 @@ func (p *Producer) intercept(ctx context.Context, r *Record) (i *interception, e
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.noteRejected(err)
+		p.noteRejected(&i.record, err)
 	}
 	return i, err
 }

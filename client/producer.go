@@ -231,7 +231,7 @@ func (p *Producer) produceAndWait(ctx context.Context, r *Record) (Result, error
 // ProduceAsync copies a record into the buffer. ctx bounds only the wait for metadata and buffer space.
 //
 // If it returns nil, done is called exactly once. If done is nil, a failure is logged, and the next Flush or Close
-// returns it. In a transaction, a rejected record also fails the commit.
+// returns it. In a transaction, a rejected record also fails the commit, unless that has already begun.
 //
 // Callbacks run one at a time, in order within a partition. In a callback, ProduceAsync does not wait for buffer space:
 // it may fill the buffer to twice BufferBytes, and then returns ErrBufferFull. It fails once Close, a commit or an
@@ -255,7 +255,7 @@ func (p *Producer) produce(ctx context.Context, r *Record, to recipient) error {
 		p.txn.ledger.noteRecord(r)
 	}
 	if err != nil {
-		p.noteRejected(err)
+		p.noteRejected(r, err)
 	}
 	p.mu.Unlock()
 	if c != nil {
@@ -265,9 +265,10 @@ func (p *Producer) produce(ctx context.Context, r *Record, to recipient) error {
 }
 
 // noteRejected fails the transaction of a record that was not buffered. REQUIRES: p.mu.
-func (p *Producer) noteRejected(err error) {
+func (p *Producer) noteRejected(r *Record, err error) {
 	// While a transaction ends, only the records of its own callbacks still belong to it.
 	if p.txn.ending && !p.runner.isCaller() {
+		p.txn.ledger.noteTooLate(r)
 		return
 	}
 	p.txn.failed = cmp.Or(p.txn.failed, err)

@@ -80,6 +80,7 @@ type output struct {
 	began, wrote tick // of the first and the last record
 	ended        tick
 	records      int
+	rewinds      bool     // its abort rewinds a consumer
 	rejected     bool     // it also had a record that was not buffered
 	topic        uint64   // hash of the first record's topic
 	hashes       []uint32 // of the first records
@@ -107,6 +108,7 @@ func (o *output) contains(other *output) bool {
 // abortedOutput is output that is lost unless it is repeated.
 type abortedOutput struct {
 	output
+	tooLate  bool // it was rejected while a transaction ended
 	settled  bool // its producer has committed records since
 	repeated bool // the first of those commits had the same records
 }
@@ -172,7 +174,10 @@ func (l *ledger) lastLostWrite() tick {
 func (l *ledger) noteRecord(r *Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	o := &l.open
+	l.open.add(r)
+}
+
+func (o *output) add(r *Record) {
 	if o.records == 0 {
 		o.began, o.topic = logicalClock.Add(1), maphash.String(outputSeed, r.Topic)
 	}
@@ -196,6 +201,19 @@ func (l *ledger) noteRejected() {
 	if o.began == 0 {
 		o.began = o.wrote
 	}
+}
+
+// noteTooLate counts a record as aborted that was rejected because its producer is ending a transaction. It belongs to
+// none, so that transaction may still commit, as when an earlier commit has timed out.
+func (l *ledger) noteTooLate(r *Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.aborted); n == 0 || !l.aborted[n-1].tooLate || l.aborted[n-1].ended < l.lastEnd {
+		l.addAborted(abortedOutput{tooLate: true})
+	}
+	o := &l.aborted[len(l.aborted)-1]
+	o.add(r)
+	o.ended = logicalClock.Add(1)
 }
 
 // noteSealed says that the open transaction is being committed together with its consumers.
@@ -223,11 +241,16 @@ func (l *ledger) noteEnd(committed bool) {
 	if ended.records == 0 { // the work may have failed before its first record
 		ended.began, ended.wrote = ended.ended, ended.ended
 	}
+	l.addAborted(abortedOutput{output: ended})
+}
+
+// addAborted REQUIRES l.mu.
+func (l *ledger) addAborted(aborted abortedOutput) {
 	if len(l.aborted) == ledgerAbortsMax {
 		l.forgotten = l.aborted[0].wrote
 		l.aborted = slices.Delete(l.aborted, 0, 1)
 	}
-	l.aborted = append(l.aborted, abortedOutput{output: ended})
+	l.aborted = append(l.aborted, aborted)
 	hashes := 0
 	for i, o := range slices.Backward(l.aborted) {
 		hashes += len(o.hashes)

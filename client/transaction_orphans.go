@@ -100,10 +100,27 @@ func (s *ledgerSet) checkOutput(l *ledger, named []*Consumer) error {
 		return nil
 	}
 	orphaned := func(t *inputTrace) bool { return l.holdsOrphanedOutput(t, named) }
-	if l.open.orphaned || l.open.began < s.forgottenOrphan || slices.ContainsFunc(s.orphans, orphaned) || slices.ContainsFunc(s.inputs, orphaned) {
+	if l.open.orphaned || l.repeatsRewoundOutput(named) || l.open.began < s.forgottenOrphan || slices.ContainsFunc(s.orphans, orphaned) || slices.ContainsFunc(s.inputs, orphaned) {
 		return errInputOrphaned
 	}
 	return nil
+}
+
+func (l *ledger) noteRewind() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.open.rewinds = true
+}
+
+// repeatsRewoundOutput reports whether the application has written aborted output again from memory, although the abort
+// has rewound its input and Poll has not returned that yet. REQUIRES: l.mu.
+func (l *ledger) repeatsRewoundOutput(named []*Consumer) bool {
+	hasInput := func(s *Consumer) bool { return s.input.trace.first.Load() != 0 }
+	if len(l.aborted) == 0 || len(named) == 0 || slices.ContainsFunc(named, hasInput) {
+		return false
+	}
+	last := &l.aborted[len(l.aborted)-1]
+	return last.rewinds && last.records > 0 && last.ended == l.lastEnd && l.open.contains(&last.output)
 }
 
 // holdsOrphanedOutput reports whether the input of t is orphaned and may have output in the open transaction.

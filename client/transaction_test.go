@@ -144,6 +144,20 @@ func (c *copier) step(step string) {
 		c.wantErr(c.consumer.CommitOffsets(c.ctx, offsets), client.ErrTransactionState)
 	case "seek-1":
 		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(1)))
+	case "rewind-and-resend":
+		c.check(c.producer.AbortTransaction(c.ctx, c.consumer))
+		c.step("send-all")
+	case "seek-past-end":
+		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(1000)))
+		c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrOffsetOutOfRange)
+	case "give-up-commit":
+		ended, cancel := context.WithCancel(c.ctx)
+		cancel()
+		c.wantErr(c.producer.CommitTransaction(ended), context.Canceled)
+	case "send-too-late":
+		r := c.polled[len(c.polled)-1]
+		r.Topic = c.out
+		c.wantErr(c.producer.ProduceAsync(c.ctx, r, nil), client.ErrTransactionState)
 	case "seek-0":
 		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(0)))
 	case "assigned":
@@ -205,6 +219,10 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"poll send close poll other-id send commit-fails rewind",
 		"poll send close same-id commit-fails rewind",
 		"poll send same-id poll send commit-fails rewind",
+		"give-up-commit poll send-too-late commit-output poll send commit-fails rewind",
+		"give-up-commit poll send-too-late commit-output commit-fails rewind",
+		"poll seek-past-end rewind",
+		"poll send rewind-and-resend commit-fails rewind",
 		"poll send-rejected same-id poll send commit-fails rewind",
 		"poll send-rejected other-id poll send commit-fails rewind same-id",
 		"poll send other-client poll send commit-fails rewind",

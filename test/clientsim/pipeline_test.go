@@ -273,15 +273,20 @@ func (x *pipeline) goOnWithout(lost []delivery) bool {
 	return true
 }
 
-// giveUpCommit leaves the consumer with a transaction that may have been committed, and often closes the only producer that could tell.
+// giveUpCommit leaves the consumer with a transaction that may have been committed, and often replaces it, or the only
+// producer that could tell.
 func (x *pipeline) giveUpCommit() {
 	x.out.interrupts = x.dice.chance(70)
 	if !x.out.interrupts {
 		x.hurry = x.roundTrips(4)
 	}
-	if x.commit() != nil && x.dice.chance(70) {
+	switch failed, choice := x.commit() != nil, x.dice.IntN(100); {
+	case failed && choice < 60:
 		x.batch, x.hurry = nil, time.Microsecond
 		x.closeProducer()
+	case failed && choice < 85:
+		x.batch = nil
+		x.closeConsumer()
 	}
 }
 

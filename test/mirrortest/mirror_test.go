@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/drill"
 	"ringlog/admin/drill/devcluster"
@@ -166,7 +167,8 @@ func TestTopicsAndGroupsFollowUntilPromotion(t *testing.T) {
 	expect(west, "orders", "0:a 1:b 2:c 3:d 5:e")
 }
 
-// Both brokers issue producer ids from 0, and each local producer repeats the id, epoch and sequences of a mirrored one.
+// Each local producer repeats the id, epoch and sequences of a mirrored one. Ringlog starts at a random producer id, so a
+// proxy shifts the source's ids to those that the target will issue.
 func TestCollidingProducerIDsLoseNothingAfterFailover(t *testing.T) {
 	t.Parallel()
 	source, east := standalone(t)
@@ -187,13 +189,22 @@ func TestCollidingProducerIDsLoseNothingAfterFailover(t *testing.T) {
 		}
 		return all, ids
 	}
+	nextID := func(s *Site) int64 {
+		id, _, err := s.Client().ProducerID(s.Ctx)
+		s.Check(err)
+		return id
+	}
+	shift := nextID(west) - nextID(east)
 	old, oldIDs := clients(east)
+	for i := range oldIDs {
+		oldIDs[i] += shift
+	}
 	write(east, old[0], "t", "a")
 	write(east, old[1], "t", "b")
 	transact(east, old[2], "c", true)
 	transact(east, old[2], "d", true)
 	transact(east, old[3], "open", false)
-	west.Copy(east)
+	west.Copy(proxy(east, func(response kmsg.Response) { shiftProducerIDs(response, shift) }))
 	west.AwaitEnd("t", 7)
 	source.Kill()
 	if status := west.AwaitState("t", mirror.StateUnreachable); status.LagRecords != nil || status.LagSeconds != nil {

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/record"
 )
 
 // proxy returns a standalone source as seen through a listener that lets edit change its Metadata and Fetch responses.
@@ -24,6 +26,23 @@ func proxy(source *Site, edit func(kmsg.Response)) *Site {
 		}
 	}()
 	return NewSite(source.T, source.binary, listener.Addr().String())
+}
+
+// shiftProducerIDs adds to the producer id of each fetched batch.
+func shiftProducerIDs(response kmsg.Response, shift int64) {
+	const producerIDAt = 43
+	fetched, ok := response.(*kmsg.FetchResponse)
+	if !ok {
+		return
+	}
+	for _, topic := range fetched.Topics {
+		for _, partition := range topic.Partitions {
+			for batch, rest, err := record.Next(partition.RecordBatches); err == nil; batch, rest, err = record.Next(rest) {
+				binary.BigEndian.PutUint64(batch[producerIDAt:], uint64(batch.ProducerID()+shift))
+				batch.UpdateCRC()
+			}
+		}
+	}
 }
 
 func relay(client net.Conn, address string, edit func(kmsg.Response)) {
