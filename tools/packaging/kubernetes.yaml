@@ -2,7 +2,7 @@
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./test/charttest -run Generated -rewrite
-# Checksum: 35bff104a4c34e1755f848fe81b2632dae27a626def0e81328aba74101b7aa2c
+# Checksum: 43e7e41676b3a31be94dae2724fb06b527d942e8335945dcdd1411607489141b
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
