@@ -266,14 +266,19 @@ func (p *Producer) produce(ctx context.Context, r *Record, to recipient) error {
 
 // noteRejected fails the transaction of a record that was not buffered. REQUIRES: p.mu.
 func (p *Producer) noteRejected(r *Record, err error) {
-	// While a transaction ends, only the records of its own callbacks still belong to it.
-	if p.txn.ending && !p.runner.isCaller() {
-		p.txn.ledger.noteTooLate(r)
+	t := &p.txn
+	if t.ledger == nil {
 		return
 	}
-	p.txn.failed = cmp.Or(p.txn.failed, err)
-	if p.txn.ledger != nil {
-		p.txn.ledger.noteRejected()
+	// While a transaction ends, only the records of its own callbacks still belong to it.
+	if t.ending && !p.runner.isCaller() {
+		t.ledger.noteTooLate(r)
+	} else {
+		t.failed = cmp.Or(t.failed, err)
+		t.ledger.noteRecord(r)
+	}
+	if p.closed {
+		ledgers.restore(t.ledger)
 	}
 }
 

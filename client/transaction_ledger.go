@@ -81,7 +81,6 @@ type output struct {
 	ended        tick
 	records      int
 	rewinds      bool     // its abort rewinds a consumer
-	rejected     bool     // it also had a record that was not buffered
 	topic        uint64   // hash of the first record's topic
 	hashes       []uint32 // of the first records
 	orphaned     bool     // its input may have been rewound
@@ -149,6 +148,21 @@ func (s *ledgerSet) close(l *ledger) {
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
+	s.keepIfLost(l)
+}
+
+// restore brings back the ledger of a closed producer that has rejected a record since.
+func (s *ledgerSet) restore(l *ledger) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.all, l) {
+		s.all = append(s.all, l)
+		s.keepIfLost(l)
+	}
+}
+
+// keepIfLost REQUIRES s.mu.
+func (s *ledgerSet) keepIfLost(l *ledger) {
 	if l.lastLostWrite() > 0 {
 		s.closed = append(s.closed, l)
 		if len(s.closed) <= closedLedgersMax {
@@ -170,7 +184,7 @@ func (l *ledger) lastLostWrite() tick {
 	return l.open.wrote
 }
 
-// noteRecord adds a record to the open transaction.
+// noteRecord adds a record to the open transaction. One that was rejected counts too, because its input has no output.
 func (l *ledger) noteRecord(r *Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,18 +203,6 @@ func (o *output) add(r *Record) {
 	}
 	o.records++
 	o.wrote = logicalClock.Load()
-}
-
-// noteRejected counts a record that was not buffered as output, which is lost if the transaction is. Nothing has to
-// repeat it, because the application may well leave it out the next time.
-func (l *ledger) noteRejected() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	o := &l.open
-	o.wrote, o.rejected = logicalClock.Add(1), true
-	if o.began == 0 {
-		o.began = o.wrote
-	}
 }
 
 // noteTooLate counts a record as aborted that was rejected because its producer is ending a transaction. It belongs to
@@ -428,7 +430,7 @@ func (a *audit) mayHavePredecessor() bool {
 // mayBePredecessor reports whether o, of such a producer, may be that output. REQUIRES: l.mu.
 func (a *audit) mayBePredecessor(l *ledger, o *output) bool {
 	sameTopic := a.output.records > 0 && o.topic == a.output.topic && l.key.cluster == a.own.key.cluster
-	return (o.records > 0 || o.rejected) && l.claimed <= o.wrote && (sameTopic || a.sharesClient(l))
+	return o.records > 0 && l.claimed <= o.wrote && (sameTopic || a.sharesClient(l))
 }
 
 func (a *audit) sharesClient(l *ledger) bool {

@@ -147,6 +147,8 @@ func (c *copier) step(step string) {
 	case "rewind-and-resend":
 		c.check(c.producer.AbortTransaction(c.ctx, c.consumer))
 		c.step("send-all")
+	case "send-closed":
+		c.wantErr(c.producer.ProduceAsync(c.ctx, client.Record{Topic: c.out}, nil), client.ErrClosed)
 	case "seek-past-end":
 		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(1000)))
 		c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrOffsetOutOfRange)
@@ -222,6 +224,11 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"give-up-commit poll send-too-late commit-output poll send commit-fails rewind",
 		"give-up-commit poll send-too-late commit-output commit-fails rewind",
 		"poll seek-past-end rewind",
+		"poll send-rejected abort commit-fails rewind",
+		"poll send-rejected close same-id commit-fails rewind",
+		"poll send send-rejected abort send commit-fails rewind",
+		"assigned poll send-rejected close plain-commit-fails same-id rewind",
+		"assigned poll close send-closed same-id poll send commit-fails rewind",
 		"poll send rewind-and-resend commit-fails rewind",
 		"poll send-rejected same-id poll send commit-fails rewind",
 		"poll send-rejected other-id poll send commit-fails rewind same-id",
