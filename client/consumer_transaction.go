@@ -22,6 +22,7 @@ type participation struct {
 	outcome  *outcome // nil if there is no such transaction
 	sent     bool     // the transaction may hold the consumer's offsets
 	stored   bool     // it holds all of them
+	tooLate  bool     // an abort has named the consumer, whose input was polled after the transaction was sealed
 	reported bool     // Poll has returned errPollWhileEnding
 }
 
@@ -35,10 +36,10 @@ func (s *Consumer) join(ctx context.Context, own *ledger, o *outcome, aborting b
 	if aborting && s.input.first != 0 {
 		own.noteRewind()
 	}
-	if o == nil || s.ending.outcome == o {
+	if o == nil {
 		return nil
 	}
-	if earlier := s.ending.outcome; earlier != nil {
+	if earlier := s.ending.outcome; earlier != nil && earlier != o {
 		switch state := earlier.state(); {
 		case state == outcomeCommitted:
 			s.endTransaction(state)
@@ -49,7 +50,10 @@ func (s *Consumer) join(ctx context.Context, own *ledger, o *outcome, aborting b
 			return errEndingElsewhere
 		}
 	}
-	s.ending = participation{outcome: o}
+	if s.ending.outcome != o {
+		s.ending = participation{outcome: o}
+	}
+	s.ending.tooLate = s.ending.tooLate || aborting && s.input.first > o.sealed
 	return nil
 }
 
@@ -149,8 +153,11 @@ func (s *Consumer) checkInputExists(cursors []*cursor) error {
 func (s *Consumer) endTransaction(state outcomeState) {
 	ended := s.ending
 	s.ending = participation{}
-	if state == outcomeCommitted && !ended.stored { // committed without this consumer, whose input stays pending
-		return
+	if state == outcomeCommitted && !ended.stored { // committed without this consumer
+		if !ended.tooLate {
+			return // its input stays pending
+		}
+		state = outcomeAborted // the transaction has no output for it, and the application expects it again
 	}
 	if state != outcomeCommitted && !ended.outcome.hasRecords.Load() {
 		ledgers.noteRewind(&s.input)

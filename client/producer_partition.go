@@ -204,6 +204,10 @@ func (p *partition) settle(b *batch, err error) {
 	case errors.Is(err, wire.CodeOutOfOrderSequence):
 		p.fail(b, fmt.Errorf("%w: the log lacks an earlier record of the transaction, so it has to be aborted: %w", ErrTransactionState, err))
 	case errors.Is(err, ErrTooLarge) && len(b.callbacks) > 1 && !b.maybeStored:
+		if _, byBroker := errors.AsType[*Error](err); byBroker { // once the new limit is known, splitting needs no requests
+			p.backOff(err)
+			p.producer.client.metadata.invalidate()
+		}
 		if err := p.splitOldest(); err != nil {
 			p.fail(b, err)
 		}

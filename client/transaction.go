@@ -41,6 +41,7 @@ const (
 
 // outcome tells consumers how a transaction has ended, also if the call that ended it did not name them.
 type outcome struct {
+	sealed     tick // when the first call began to end the transaction
 	producer   context.Context
 	known      atomic.Uint32
 	hasRecords atomic.Bool
@@ -164,7 +165,7 @@ func (p *Producer) endTransaction(ctx context.Context, consumers []*Consumer, ab
 // seal stops new records and waits for the results of the buffered ones. After it, the transaction no longer changes.
 func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting bool) (_ wire.Transaction, err error) {
 	if p.txn.outcome == nil {
-		p.txn.outcome = &outcome{producer: p.ctx}
+		p.txn.outcome = &outcome{producer: p.ctx, sealed: logicalClock.Add(1)}
 	}
 	for _, s := range consumers {
 		err = cmp.Or(err, s.join(ctx, p.txn.ledger, p.txn.outcome, aborting))

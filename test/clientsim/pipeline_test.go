@@ -19,8 +19,9 @@ type pipeline struct {
 	out *sender
 	in  *receiver
 	// batch has the inputs whose outputs are in the open transaction.
-	batch []delivery
-	erred bool // since it last replaced both objects
+	batch       []delivery
+	lastMistake string
+	erred       bool // since it last replaced both objects
 	// paired says that the consumer has ended a transaction with id, so that the client also guards its own commits.
 	paired bool
 	// unresolved says that a commit has failed, and the program has neither aborted nor closed anything since.
@@ -217,6 +218,10 @@ var pipelineMistakes = []string{
 // makeMistake mostly loses the open transaction without telling the consumer. It reports whether the program commits next.
 func (x *pipeline) makeMistake() bool {
 	lost, mistake := x.batch, pick(x.dice, pipelineMistakes...)
+	if x.lastMistake != "" && x.dice.chance(30) { // programs have habits
+		mistake = x.lastMistake
+	}
+	x.lastMistake = mistake
 	x.world.logf("%s %s", x.name, mistake)
 	x.erred = true
 	switch mistake {
