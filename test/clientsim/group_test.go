@@ -248,10 +248,11 @@ func (j *journal) write() {
 }
 
 // tailRole has a group of its own that starts at Latest(). It must get each record that is sent after its first NewConsumer.
-// In a recreated topic the group may have no offset, so the next NewConsumer counts as the first.
+// In a recreated topic the group may have no offset, and cannot get one while it has a member that failed to leave. So
+// each later NewConsumer counts as the first.
 func tailRole(p *process, name string) role {
 	l := &p.world.ledger
-	first, got, creations := math.MaxInt, map[*send]bool{}, 0
+	first, got := math.MaxInt, map[*send]bool{}
 	p.world.goals.add(consuming, func() (missing string) {
 		l.locked(func() {
 			has := func(_ *partitionLog, s *stored) bool { return s.id < first || got[s.send] }
@@ -265,16 +266,14 @@ func tailRole(p *process, name string) role {
 		for a.active() {
 			config := a.consumerConfig(eventsTopic)
 			config.Group, config.Start = name, client.Latest()
-			var before int
-			l.locked(func() { before = l.creations })
 			c := a.newReceiver(config)
 			if c == nil {
 				return
 			}
-			polls := creations > 0 || a.dice.chance(50)
+			polls := first != math.MaxInt || a.dice.chance(50)
 			l.locked(func() {
-				if creations != l.creations {
-					first, creations = len(l.sends), before
+				if first == math.MaxInt || l.creations > len(topics) {
+					first = len(l.sends)
 				}
 			})
 			if !polls { // so only NewConsumer can have stored the start

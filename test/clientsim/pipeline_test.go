@@ -151,7 +151,7 @@ func (x *pipeline) step() {
 		x.startOver(err)
 		return
 	}
-	errs := x.errs() || x.careless > 0 && hasOutput(inputs) && x.dice.chance(40) && !x.world.calm.Load()
+	errs := x.errs() || x.careless > 0 && hasOutput(inputs) && x.dice.chance(x.temptation()) && !x.world.calm.Load()
 	if errs && !x.makeMistake() {
 		return
 	}
@@ -163,7 +163,16 @@ func (x *pipeline) step() {
 	}
 }
 
+// temptation is the percentage of inputs after which a careless program errs. Until its next commit it tends to repeat a mistake.
+func (x *pipeline) temptation() int {
+	if x.lastMistake != "" {
+		return 70
+	}
+	return 40
+}
+
 func (x *pipeline) commit() error {
+	x.lastMistake = ""
 	err := x.out.commit(x.in.consumer)
 	x.unresolved = err != nil
 	if err == nil {
@@ -191,7 +200,8 @@ func (x *pipeline) copy(inputs []delivery) (err error) {
 
 // startOver handles an error as the manual says: it aborts with the consumer, and replaces both if that fails.
 func (x *pipeline) startOver(cause error) {
-	if errors.Is(cause, client.ErrTransactionState) && !x.erred && x.world.routine && x.active() {
+	// As the manual says, a neighbor's abort can fail the first commit of a consumer with a transactional id.
+	if errors.Is(cause, client.ErrTransactionState) && !x.erred && x.paired && x.world.routine && x.active() {
 		x.world.failf("needless error", "%s has made no mistake, and got %v", x.name, cause)
 	}
 	x.rewind()
@@ -218,7 +228,7 @@ var pipelineMistakes = []string{
 // makeMistake mostly loses the open transaction without telling the consumer. It reports whether the program commits next.
 func (x *pipeline) makeMistake() bool {
 	lost, mistake := x.batch, pick(x.dice, pipelineMistakes...)
-	if x.lastMistake != "" && x.dice.chance(30) { // programs have habits
+	if x.lastMistake != "" && x.dice.chance(80) {
 		mistake = x.lastMistake
 	}
 	x.lastMistake = mistake

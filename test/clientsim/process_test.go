@@ -63,6 +63,9 @@ func newProcess(w *world, name string) *process {
 	}
 	p.burstBytes.Store(pick[int64](r, 0, 20<<10, 20<<10, 300<<10))
 	for d := range p.host.links {
+		if direction(d) == down && w.hasShortSessions() { // the manual's limit: a login would wait too long behind the records
+			continue
+		}
 		if r.chance(20) || w.routine && direction(d) == up && r.chance(30) {
 			p.host.links[d].bytesPerSecond = pick(r, 16<<10, 16<<10, 64<<10)
 			p.burstBytes.Store(300 << 10)
