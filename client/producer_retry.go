@@ -38,6 +38,9 @@ func (p *Producer) maintain() {
 			if stalled := p.stalled(now); stalled != nil {
 				// A log handler that produces may wait for these retries.
 				p.running.Go(func() { p.client.log.warn("records are still being retried", "topic", stalled.Topic, "error", stalled) })
+				if p.txn.coordinator != nil {
+					p.running.Go(p.awakenCoordinator)
+				}
 			}
 		case now := <-ticker.C:
 			p.tick(now)

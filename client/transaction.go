@@ -87,10 +87,19 @@ func (p *Producer) initID(ctx context.Context) (err error) {
 	return p.nextTransaction(ctx, wire.KindInitProducer, &p.txn.init, outcomeOpen)
 }
 
+// awakenCoordinator is for records that keep failing. A cluster that came back empty has no coordinator until a client
+// asks for one, and only a coordinator can reject the records for good.
+func (p *Producer) awakenCoordinator() {
+	ctx, cancel := context.WithTimeout(p.ctx, p.client.config.BrokerTimeout)
+	defer cancel()
+	request := &wire.FindCoordinator{Type: wire.TransactionCoordinator, Key: p.config.TransactionalID}
+	_ = p.client.metadata.callAny(ctx, p.client.conns, wire.KindFindCoordinator, request, new(wire.Broker)) // it is repeated while they fail
+}
+
 // openLedger starts the ledger of a transactional producer. REQUIRES: p.ctx is set.
 func (p *Producer) openLedger() {
 	if p.txn.coordinator != nil {
-		p.txn.ledger = ledgers.add(p.client, transactionKey{p.client.metadata.current.Load().cluster, p.config.TransactionalID})
+		p.txn.ledger = ledgers.add(p.client, p.config.TransactionalID)
 		context.AfterFunc(p.ctx, func() { ledgers.close(p.txn.ledger) })
 	}
 }

@@ -112,12 +112,19 @@ type abortedOutput struct {
 	repeated bool // the first of those commits had the same records
 }
 
-type transactionKey struct{ cluster, id string }
+// transactionKey identifies a transactional ID. Its client stands for the cluster if that is replaced by an empty one.
+type transactionKey struct {
+	cluster, id string
+	client      weak.Pointer[Client]
+}
+
+func (k transactionKey) matches(other transactionKey) bool {
+	return k.id == other.id && (k.cluster == other.cluster || k.client == other.client)
+}
 
 // ledger is the history of one transactional producer.
 type ledger struct {
 	key     transactionKey
-	client  weak.Pointer[Client]
 	created tick
 
 	mu        sync.Mutex
@@ -132,8 +139,8 @@ type ledger struct {
 	hasCommitted bool
 }
 
-func (s *ledgerSet) add(c *Client, key transactionKey) *ledger {
-	l := &ledger{key: key, client: weak.Make(c), created: logicalClock.Add(1)}
+func (s *ledgerSet) add(c *Client, id string) *ledger {
+	l := &ledger{key: transactionKey{c.metadata.current.Load().cluster, id, weak.Make(c)}, created: logicalClock.Add(1)}
 	l.lastEnd = l.created
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -305,7 +312,7 @@ func (in *pendingInput) clear() {
 
 // linkTo returns nil if the consumer has not been used with that ID.
 func (in *pendingInput) linkTo(key transactionKey) *transactionLink {
-	if i := slices.IndexFunc(in.links, func(l transactionLink) bool { return l.key == key }); i >= 0 {
+	if i := slices.IndexFunc(in.links, func(l transactionLink) bool { return l.key.matches(key) }); i >= 0 {
 		return &in.links[i]
 	}
 	return nil
@@ -400,7 +407,7 @@ func (a *audit) judge(l *ledger) error {
 	if l == a.own || !counts(&l.open) {
 		return nil
 	}
-	replaced := a.own != nil && l.open.wrote < a.own.created && (link == nil || l.key == a.own.key)
+	replaced := a.own != nil && l.open.wrote < a.own.created && (link == nil || l.key.matches(a.own.key))
 	switch {
 	case (l.closed || replaced) && a.isRepeated(&l.open, l.open.wrote, false):
 		return nil
@@ -434,7 +441,7 @@ func (a *audit) mayBePredecessor(l *ledger, o *output) bool {
 }
 
 func (a *audit) sharesClient(l *ledger) bool {
-	return l.client == a.input.client || l.client == a.own.client
+	return l.key.client == a.input.client || l.key.client == a.own.key.client
 }
 
 // isRepeated reports whether lost output is committed after all, earlier or now. After another Poll, equal records may

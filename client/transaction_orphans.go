@@ -139,7 +139,7 @@ func (l *ledger) holdsOrphanedOutput(t *inputTrace, named []*Consumer) bool {
 		first := n.first.Load()
 		explained = explained || first != 0 && first < began
 		switch started := n.started.Load(); {
-		case n.cluster != t.cluster || n.group != t.group:
+		case n.cluster != t.cluster && n.client != t.client || n.group != t.group:
 		case t.closed == 0: // dropped, unless it has polled since
 			replaced = replaced || max(began, t.last.Load()) < n.created
 		default:
@@ -152,7 +152,7 @@ func (l *ledger) holdsOrphanedOutput(t *inputTrace, named []*Consumer) bool {
 	case t.closed < began: // or it is still open
 		return false
 	case len(t.links) > 0:
-		return slices.ContainsFunc(t.links, func(link transactionLink) bool { return link.key == l.key })
+		return slices.ContainsFunc(t.links, func(link transactionLink) bool { return link.key.matches(l.key) })
 	}
-	return !l.hasCommitted && !explained && t.client == l.client // the first transaction of both
+	return !l.hasCommitted && !explained && t.client == l.key.client // the first transaction of both
 }
