@@ -51,7 +51,16 @@ func (s *Consumer) commitStartBeforeJoining(ctx context.Context) error {
 	if p, ok := errors.AsType[*PartitionError](err); ok && p.Err == ErrDenied && !s.named(&cursor{TopicPartition: p.TopicPartition}) {
 		return nil // one match of the pattern must not keep the consumer from the others; Poll reports it
 	}
-	if err == nil || errors.Is(err, ErrFenced) {
+	if errors.Is(err, ErrFenced) {
+		err = nil
+	}
+	view := s.client.metadata.current.Load()
+	for _, name := range s.config.Topics { // one that has vanished meanwhile may have got no start
+		if err == nil && view.topic(name) == nil {
+			err = fmt.Errorf("%w: %s", view.whyMissing(name), name)
+		}
+	}
+	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("cannot store the start of group %q: %w", s.config.Group, err)
