@@ -81,7 +81,7 @@ RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNo
 RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/out_of_range handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
-  ShardsOnThreads HostedShards ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
+  ShardsOnThreads ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms

@@ -8,7 +8,7 @@ import (
 
 // A hung disk can block a shard's thread inside Disk.Wait: ext4, for example, updates a file's time during io_uring_enter
 // and waits for its journal there. The shard's timers then stop, and its appends hold request memory that the other disks
-// need. So the watchdog may use a shard's state during a Wait, under the lock that a host takes for a visit. It only logs
+// need. So the watchdog may use a shard's state during a Wait, under the lock that a caller takes for a visit. It only logs
 // the stall and rejects appends, in their order. It starts no job and no I/O, which need the shard's own thread.
 //
 // A connection's responses are ordered, so one append without a response also stops that client's other partitions. When

@@ -12,7 +12,7 @@
 // references to memory. A shard works on its logs without locks. Short locks guard what
 // goroutines share on the data path, including the inbox, the routing of logs to shards (route.go),
 // reads that wait on several shards (read_multishard_wait.go), unsent responses (spare.go) and the memory pools.
-// Under light load, a sleeping shard lends itself to the first shard of its disk (host.go), or to callers (inline.go).
+// In the library, a sleeping shard lends itself to callers (inline.go).
 //
 // # Shards
 //

@@ -31,8 +31,7 @@ type inbox struct {
 	mu struct {
 		sync.Mutex
 		messages []message
-		sleeping bool   // the receiver waits: the next sender wakes it, once per burst
-		wakeHost func() // if set, replaces wake during this sleep
+		sleeping bool // the receiver waits: the next sender wakes it, once per burst
 		closed   bool
 	}
 }
@@ -46,26 +45,12 @@ func (b *inbox) send(m message) bool {
 	}
 	b.mu.messages = append(b.mu.messages, m)
 	sleeping, wake := b.mu.sleeping, b.wake
-	if b.mu.wakeHost != nil && m.call == nil { // a call is a job, which a host cannot run
-		wake = b.mu.wakeHost
-	}
 	b.mu.sleeping = false
 	b.mu.Unlock()
 	if sleeping {
 		wake() // without mu, which is the first thing that the receiver needs
 	}
 	return true
-}
-
-// rouse wakes the receiver if it sleeps, without a message.
-func (b *inbox) rouse() {
-	b.mu.Lock()
-	sleeping, wake := b.mu.sleeping, b.wake
-	b.mu.sleeping = false
-	b.mu.Unlock()
-	if sleeping {
-		wake()
-	}
 }
 
 // interrupt ends the current or the next wait of the receiver's own thread.
@@ -87,10 +72,10 @@ func (b *inbox) take(spare []message) []message {
 }
 
 // sleep marks the receiver asleep; false when there is something to do instead.
-func (b *inbox) sleep(wakeHost func()) bool {
+func (b *inbox) sleep() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.mu.sleeping, b.mu.wakeHost = len(b.mu.messages) == 0, wakeHost
+	b.mu.sleeping = len(b.mu.messages) == 0
 	return b.mu.sleeping
 }
 

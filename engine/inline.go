@@ -13,8 +13,8 @@ import (
 )
 
 // Waking the shard's thread and being woken by it can take as long as a commit on a fast disk, and much longer than a read
-// from memory. With Options.InlineCalls, a sleeping shard therefore lends itself to its callers, as a guest does to its
-// host (host.go). An inline append is two visits, and the shard is free to wake up between them:
+// from memory. With Options.InlineCalls, a sleeping shard therefore lends itself to its callers (visit.go).
+// An inline append is two visits, and the shard is free to wake up between them:
 //
 //	caller's thread   visit: append, build the frame ─▶ blocking write ─▶ visit: complete, respond
 //
@@ -32,7 +32,7 @@ type shardInline struct {
 	overlapped bool          // the latest append found another in progress
 }
 
-// lendsToCallers excludes engines in which logs can move or shards can be hosted.
+// lendsToCallers excludes engines in which logs can move.
 func (s *shard) lendsToCallers() bool { return s.options.InlineCalls && len(s.engine.shards) == 1 }
 
 // lendToCallers allows visits during a sleep, and returns how long that may be.

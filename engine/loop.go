@@ -51,7 +51,6 @@ func New(options Options) (*Engine, error) {
 	}
 	opened.Wait()
 	if err = cmp.Or(e.dropUnopened(errs), cmp.Or(pinErrs...)); err == nil {
-		e.appointHosts()
 		e.notified()
 	}
 	close(decided)
@@ -90,9 +89,8 @@ func (e *Engine) loop(s *shard) {
 		s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
 	}
 	for yieldedAt := s.now; ; {
-		s.reportLoad()
 		var err error
-		if s.now-yieldedAt < yieldInterval || s.hosting.hosted { // a guest's thread mostly sleeps
+		if s.now-yieldedAt < yieldInterval {
 			err = s.turn(-1)
 		} else {
 			err = s.turn(0) // submit first, so that the device works meanwhile
@@ -118,7 +116,6 @@ func (e *Engine) loop(s *shard) {
 // flight comes back first: its memory is somebody else's after that.
 func (s *shard) abort() {
 	s.awaitInlineAppend()
-	s.leaveHost()
 	for s.disk.InFlight() > 0 {
 		var err error
 		s.finished, err = s.disk.Wait(s.finished[:0], -1)

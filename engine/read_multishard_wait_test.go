@@ -29,7 +29,7 @@ func (r *rig) parkAtEnd(logs []*Log, bound Bound, wait time.Duration) (*Read, *i
 func TestJoinedReadSeesAppendWhileItParks(t *testing.T) {
 	r, logs := instantRig(t, 2, 2)
 	for _, s := range r.step.shards { // the lead is woken after the first check of the logs, before they know the read
-		s.inbox.sleep(nil)
+		s.inbox.sleep()
 		s.inbox.wake = func() {
 			r.settle()
 			r.appendTo(1, 100, logs[1])

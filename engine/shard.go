@@ -31,7 +31,7 @@ const (
 //
 //	turn:  take messages ─▶ timers ─▶ jobs ─▶ writes, frames ─▶ flushes ─▶ disk.Wait ─▶ complete ─▶ report frontiers
 //
-// Everything below belongs to the goroutine that calls turn, or to its visitor (host.go, inline.go).
+// Everything below belongs to the goroutine that calls turn, or to its visitor (visit.go).
 type shard struct {
 	pinnable bool // it has an affinity and a thread of its own
 
@@ -219,7 +219,7 @@ func (s *shard) turn(wait time.Duration) error {
 	s.settle()
 	s.noteProgress()
 	if s.hosting.foreign > 0 {
-		return nil // neither disk may close under an operation that one runs for the other
+		return nil // the disk must not close under an operation that a caller runs
 	}
 	if s.ending {
 		s.closeDisk()
@@ -347,11 +347,7 @@ func (s *shard) sleepFor(wait time.Duration) time.Duration {
 	if at, ok := s.timers.next(); ok {
 		timeout = min(timeout, max(at-s.now, 0))
 	}
-	var wakeHost func()
-	if s.hosting.hosted {
-		wakeHost = s.hosting.wakeHost
-	}
-	if timeout == 0 || !s.inbox.sleep(wakeHost) {
+	if timeout == 0 || !s.inbox.sleep() {
 		return 0
 	}
 	return timeout
@@ -362,7 +358,6 @@ func (s *shard) takeMessages() {
 	if s.takenAt == len(s.taken) {
 		clear(s.taken)
 		s.taken, s.takenAt = s.inbox.take(s.taken), 0
-		s.hosting.meter.messages += len(s.taken)
 	}
 	looked := s.takenAt
 	for end := min(s.takenAt+messagesPerTurn, len(s.taken)); s.takenAt < end; {
@@ -419,17 +414,13 @@ func (s *shard) submit(op *disk.Operation) {
 	}
 	s.device.submitted(op)
 	s.noteSubmitted(op)
-	if op.Origin = uint8(s.slot); !s.queueForHost(op) {
+	if !s.queueDuringVisit(op) {
 		s.disk.Submit(op)
 	}
 }
 
 // complete hands a finished operation to what submitted it.
 func (s *shard) complete(op *disk.Operation) {
-	if int(op.Origin) != s.slot {
-		s.hosting.host.giveBack(op)
-		return
-	}
 	s.completions++
 	s.device.completed(op)
 	s.noteCompleted(op)
@@ -519,10 +510,6 @@ func (s *shard) end() {
 		return
 	}
 	s.closed, s.closing = true, true
-	if s.isHost() {
-		s.hosting.host.available.Store(false)
-		s.hosting.host.wakeGuests()
-	}
 	for _, m := range append(s.taken[s.takenAt:], s.inbox.close()...) {
 		switch {
 		case m.group != nil:

@@ -2,15 +2,15 @@ package engine
 
 import "ringlog/engine/disk"
 
-// CanWatch reports whether Watch has an effect: one thread can run all shards, and its disk is a disk.Watcher. That is not
-// so with several disks, where one that blocks the thread would delay the others, or with several pinned shards.
+// CanWatch reports whether Watch has an effect: the first shard has all logs under light load, and its disk is a disk.Watcher.
+// That is not so with several disks, where one that blocks the thread would delay the others, or with several pinned shards.
 func (e *Engine) CanWatch() bool {
 	_, ok := e.shards[0].disk.(disk.Watcher)
 	return ok && e.fitsOneThread()
 }
 
 func (e *Engine) fitsOneThread() bool {
-	return len(e.shards) == 1 || !e.several() && e.shards[0].isHost()
+	return len(e.shards) == 1 || !e.several() && len(e.volumes[0].options.Affinity) == 0
 }
 
 // Watch calls ready on the first shard's thread whenever descriptor is readable, until ready returns false. Requests that
@@ -26,7 +26,6 @@ func (e *Engine) Watch(descriptor int, ready func() (again bool)) {
 			s := j.shard
 			watcher.Watch(descriptor, func() bool { // called inside the shard's wait
 				s.thread.Host(s.options.Monotonic())
-				s.hosting.meter.loops = true
 				defer s.noteSleep()
 				return ready()
 			})

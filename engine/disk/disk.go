@@ -152,13 +152,6 @@ type Watcher interface {
 	Watch(descriptor int, ready func() (again bool))
 }
 
-// Proxy is a Disk that can run the operations of another Disk of its kind and root.
-type Proxy interface {
-	// SubmitFor is Submit for an operation whose File belongs to other, except Open and Close. This Disk's Wait returns it,
-	// and the file must stay open until then. REQUIRES: called by the owner; the owner of other may be in its Wait.
-	SubmitFor(other Disk, op *Operation)
-}
-
 // BlockingRunner is a Disk whose files other goroutines can write with blocking system calls.
 type BlockingRunner interface {
 	// Blocking returns a function that runs a Write or Flush of file and sets its result, or nil if file is not open. Any
@@ -227,8 +220,6 @@ type Operation struct {
 	// the operation was submitted.
 	Owner any
 	Era   uint32
-	// Origin is the caller's too. It tells apart the operations that a Proxy runs for others.
-	Origin uint8
 
 	// Slot is the implementation's, meaningful only while the operation is in flight.
 	// (A caller may leave anything in it.)

@@ -22,7 +22,6 @@ var periodic = []string{
 	"engine.(*watermark).look", "engine/disk/internal/system.FreeSpace", "engine/disk/uring.(*helper).work", "engine/disk/uring.(*Disk).begin", // statfs
 	"broker/internal/repairer.(*DamageWatch).watchDamage", "broker/internal/repairer.(*rangeRepairs).keep", "internal/base/stages.(*Activity).Between",
 	"replication.(*bucket).refill", // each worker's tick
-	"engine.(*shard).reportLoad",
 	"engine.(*writeQueue).report", "engine.(*writeQueue).scheduleProbe",
 	"runtime.", // timers that fire
 }
@@ -87,17 +86,13 @@ func TestBudgets(t *testing.T) {
 	}
 }
 
-// expectHostedBudgets checks that a request costs no more under light load, and wakes no shard but the first.
+// expectHostedBudgets checks that a request costs no more while the first shard runs the event loops.
 func (r *rig) expectHostedBudgets() {
-	r.each((*tracer).hostShards)
+	r.each((*tracer).hostLoops)
 	r.each((*tracer).countAllocations)
 	for _, b := range budgets {
 		r.expect("hosted "+b.name, b.request, func(c census) error {
-			if c.sum(kindLock, "engine.(*host).visit").all == 0 {
-				return errors.New("the first shard runs no other")
-			}
-			return errors.Join(within("shard messages", c.messages(), b.messages), within("allocations", c.sum(kindAllocation, "").all, b.allocations),
-				within("turns on a hosted shard's own thread", c.sum(kindLock, "engine.(*shard).takeBack").all, 0))
+			return errors.Join(within("shard messages", c.messages(), b.messages), within("allocations", c.sum(kindAllocation, "").all, b.allocations))
 		})
 	}
 }

@@ -100,10 +100,8 @@ func (p *program) instrument(path string) error {
 	write(header.Phoff, table)
 	write(offset, p.segment())
 	write(p.signalHandler-p.base, appendJump(nil, p.signalHandler, dispatchAt))
-	for _, function := range []uint64{p.currentStripe, p.fitsOneThread} {
-		if function != 0 {
-			write(function-p.base, []byte{opMoveToAX, 0, 0, 0, 0, opReturn})
-		}
+	if p.currentStripe != 0 {
+		write(p.currentStripe-p.base, []byte{opMoveToAX, 0, 0, 0, 0, opReturn})
 	}
 	if p.offerLoop != 0 {
 		write(p.offerLoop-p.base, []byte{opReturn})

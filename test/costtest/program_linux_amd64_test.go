@@ -44,7 +44,6 @@ type program struct {
 	poolPut       uint64
 	runtimeLock   uint64
 	currentStripe uint64 // 0 in older releases
-	fitsOneThread uint64 // 0 in older releases
 	offerLoop     uint64 // 0 in older releases
 	signalHandler uint64
 
@@ -86,7 +85,7 @@ func loadProgram(binaryPath string) (*program, error) {
 		return nil, err
 	}
 	for name, address := range map[string]*uint64{
-		"internal/base/stripe.Current": &p.currentStripe, "engine.(*loadWindow).fitsOneThread": &p.fitsOneThread, "net/loop.(*runner).endWindow": &p.offerLoop,
+		"internal/base/stripe.Current": &p.currentStripe, "net/loop.(*runner).endWindow": &p.offerLoop,
 	} {
 		if function := p.table.LookupFunc("ringlog/" + name); function != nil {
 			*address = function.Entry

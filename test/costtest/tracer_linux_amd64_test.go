@@ -73,10 +73,9 @@ func (tr *tracer) setStripe(stripe int) {
 	}
 }
 
-// hostShards makes the first shard run the others and lets it run the event loops, as under light load. It ends disablePools.
-func (tr *tracer) hostShards() {
+// hostLoops lets the first shard run the event loops, as under light load. It ends disablePools.
+func (tr *tracer) hostLoops() {
 	p := tr.program
-	tr.patch(1, p.fitsOneThread+1)
 	tr.patch(p.code(p.offerLoop)[0], p.offerLoop)
 	tr.patch(p.code(p.poolPut)[0], p.poolPut)
 }

@@ -1,14 +1,11 @@
 package uring
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math/bits"
 	"os"
 	"runtime"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -32,7 +29,6 @@ type Disk struct {
 	root    *os.Root // for the helper
 	rootFD  int      // the same directory, for openat2 and its kin
 	files   handle.Table[*openFile]
-	filesMu sync.Mutex // held to change files, and by a proxy to read it
 	info    disk.Info
 	started bool  // the owner's thread is locked, the ring enabled, the waker armed
 	broken  error // what made the ring unusable
@@ -40,7 +36,7 @@ type Disk struct {
 
 	slots    []slot            // never grows: the kernel holds addresses of its elements
 	free     []uint32          // slots not in use
-	backlog  []queued          // submitted, no slot yet; from head on
+	backlog  []*disk.Operation // submitted, no slot yet; from head on
 	head     int               // of backlog
 	ended    []*disk.Operation // finished or refused: the next Wait returns them
 	watches  []watch
@@ -59,7 +55,7 @@ type openFile struct {
 	buffered *system.BufferedFile // nil with O_DIRECT
 	// mapped says that the file system has in memory where the file's blocks are, as far as can be told: the first read of a
 	// file finds out, and the thread that submits that read would wait for it.
-	mapped atomic.Bool
+	mapped bool
 }
 
 // mappedBytesMax is the size up to which a file needs no block of its own for its map: ext4 keeps four extents in the inode.
@@ -115,22 +111,18 @@ func openRoot(root *os.Root) (int, error) {
 }
 
 // Submit queues op for the next Wait.
-func (d *Disk) Submit(op *disk.Operation) { d.submit(queued{op: op}, nil) }
-
-// submit queues an operation, or fails it if invalid is set.
-func (d *Disk) submit(q queued, invalid error) {
-	op := q.op
+func (d *Disk) Submit(op *disk.Operation) {
 	op.Done, op.Err = 0, nil
 	d.inFlight++
 	if d.closed {
 		d.refuse(op, disk.ErrClosed)
 		return
 	}
-	if err := cmp.Or(op.Check(), invalid); err != nil {
+	if err := op.Check(); err != nil {
 		d.refuse(op, err)
 		return
 	}
-	d.backlog = append(d.backlog, q)
+	d.backlog = append(d.backlog, op)
 }
 
 // Wait hands what is queued to the kernel and returns finished operations.
@@ -262,19 +254,18 @@ func (d *Disk) reap() {
 func (d *Disk) fill() {
 	d.startWatches()
 	for d.head < len(d.backlog) && len(d.free) > 0 {
-		op, target := d.backlog[d.head].op, d.backlog[d.head].target
-		d.backlog[d.head] = queued{}
+		op := d.backlog[d.head]
+		d.backlog[d.head] = nil
 		d.head++
-		if target == nil && op.Kind.UsesFile() {
+		var target *openFile
+		if op.Kind.UsesFile() {
 			var ok bool
 			if target, ok = d.files.Get(op.File); !ok {
 				d.refuse(op, syscall.EBADF)
 				continue
 			}
 			if op.Kind == disk.Close {
-				d.filesMu.Lock()
 				d.files.Remove(op.File) // from here on the number names nothing
-				d.filesMu.Unlock()
 			}
 		}
 		last := len(d.free) - 1
@@ -348,8 +339,8 @@ func (d *Disk) Close() error {
 	if d.closed {
 		return disk.ErrClosed
 	}
-	for _, q := range d.backlog[d.head:] {
-		d.refuse(q.op, disk.ErrClosed)
+	for _, op := range d.backlog[d.head:] {
+		d.refuse(op, disk.ErrClosed)
 	}
 	d.backlog, d.head = nil, 0
 	for i := range d.watches {

@@ -147,7 +147,7 @@ func (d *Disk) act(s *slot) {
 		e := Entry{Opcode: opWrite, Address: address(op.Buffer), Length: uint32(min(len(op.Buffer), transferBytesMax)), Offset: uint64(op.Offset)}
 		if op.Kind == disk.Read {
 			e.Opcode = opRead
-			if !s.target.mapped.Load() {
+			if !s.target.mapped {
 				e.EntryFlags = entryAsync
 			}
 		} else if op.Flags&disk.Durable != 0 {
@@ -248,7 +248,7 @@ func (d *Disk) onSuccess(s *slot, result int) {
 	switch s.op.Kind {
 	case disk.Write, disk.Read:
 		if s.op.Kind == disk.Read {
-			s.target.mapped.Store(true)
+			s.target.mapped = true
 		}
 		d.finish(s.index, result, nil)
 	case disk.Open:
@@ -323,11 +323,8 @@ func (d *Disk) register(op *disk.Operation, fd int, direct bool) error {
 		if !direct {
 			opened.buffered = system.NewBufferedFile(fd)
 		}
-		opened.mapped.Store(status.Size <= mappedBytesMax)
-		d.filesMu.Lock()
-		file, ok := d.files.Add(opened)
-		d.filesMu.Unlock()
-		if ok {
+		opened.mapped = status.Size <= mappedBytesMax
+		if file, ok := d.files.Add(opened); ok {
 			op.File, op.Length, op.Inode = file, status.Size, status.Ino
 			return nil
 		}
