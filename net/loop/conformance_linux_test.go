@@ -20,6 +20,7 @@ func testConformance(t *testing.T, e engine) {
 				Protocol:                      config.Protocol,
 				Pool:                          config.Pool,
 				FrameBytesMax:                 config.FrameBytesMax,
+				LoopFrameBytesMax:             4 << 20,
 				InFlightRequestsMax:           config.InFlightRequestsMax,
 				InFlightBytesPerConnectionMax: config.InFlightBytesPerConnectionMax,
 				IdleTimeout:                   config.IdleTimeout,

@@ -17,6 +17,7 @@ const (
 
 // hosting decides who runs a loop. While all work of the process fits on one core, a second thread only adds handoffs.
 type hosting struct {
+	oneCore     bool          // the process has no second core, so its CPU use does not matter
 	own, hosted int           // iterations in this window, by the loop's goroutine and by the host
 	cores       float64       // smoothed CPU use
 	pause       time.Duration // left of hostingPause
@@ -42,7 +43,7 @@ func (h *hosting) endWindow(elapsed, cpu time.Duration) {
 		limit = hostingCoresEnd
 	}
 	h.pause = max(h.pause-elapsed, 0)
-	h.wanted = h.pause == 0 && h.cores < limit && float64(h.own+h.hosted) >= hostingRateMin*elapsed.Seconds()
+	h.wanted = h.pause == 0 && (h.oneCore || h.cores < limit) && float64(h.own+h.hosted) >= hostingRateMin*elapsed.Seconds()
 	h.parked = h.wanted && h.hosted > 0
 	h.own, h.hosted = 0, 0
 }

@@ -40,6 +40,16 @@ func TestHostingDecisions(t *testing.T) {
 	}
 }
 
+func TestOneCoreStaysHostedWhenSaturated(t *testing.T) {
+	h := hosting{oneCore: true}
+	for range 10 {
+		h.hosted = 100
+		if h.endWindow(hostingWindow, hostingWindow); !h.parked {
+			t.Fatalf("the loop has left its host: %+v", h)
+		}
+	}
+}
+
 func TestHostIsRefusedWithoutWaitingForAnIteration(t *testing.T) {
 	var r runner
 	r.watched.Store(true)

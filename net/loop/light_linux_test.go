@@ -40,26 +40,16 @@ func testSmallRequestsStayLight(t *testing.T, e engine) {
 	}
 }
 
-func TestRareLargeRequestsStayLight(t *testing.T) {
+func TestLargeRequestsStayLight(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, e engine) {
-		l := e.listen(t, &frontendtest.Lines{}, stream.Options{})
-		send := func(c *net.TCPConn, count, size int) {
-			for range count {
-				frontendtest.SendLines(t, c, frontendtest.Line(size))
-				frontendtest.ExpectLineReplies(t, c, 1)
-			}
+		l := e.listen(t, &frontendtest.Lines{}, stream.Options{LoopFrameBytesMax: 1 << 20})
+		c := dial(t, l)
+		for _, size := range []int{700 << 10, 100, 40 << 10, 100 << 10} {
+			frontendtest.SendLines(t, c, frontendtest.Line(size))
+			frontendtest.ExpectLineReplies(t, c, 1)
 		}
-		for moved, last := range []struct{ count, size int }{{10, 40 << 10}, {1, 200 << 10}} {
-			c := dial(t, l)
-			for range 10 {
-				send(c, 1, 100<<10)
-				send(c, 20, 100)
-			}
-			if send(c, 200, 100); l.Metrics().ConnectionsMoved.Load() != int64(moved) {
-				t.Fatal("a rare large request has moved the connection")
-			}
-			send(c, last.count, last.size)
-			frontendtest.Await(t, "the connection moves", func() bool { return l.Metrics().ConnectionsMoved.Load() > int64(moved) })
+		if l.Metrics().ConnectionsMoved.Load() != 0 {
+			t.Error("a large request has moved the connection")
 		}
 	})
 }
@@ -95,11 +85,11 @@ func testWhatWaitsMoves(t *testing.T, e engine) {
 		options stream.Options
 		tell    func(*testing.T, *stage)
 	}{
-		"a large frame": {tell: func(t *testing.T, s *stage) {
+		"a frame that is too large for a loop": {tell: func(t *testing.T, s *stage) {
 			frontendtest.SendLines(t, s.client, frontendtest.Line(200<<10))
 			frontendtest.ExpectLineReplies(t, s.client, 1)
 		}},
-		"the beginning of a large frame": {tell: func(t *testing.T, s *stage) {
+		"the beginning of such a frame": {tell: func(t *testing.T, s *stage) {
 			frame := frontendtest.Line(200 << 10)
 			frontendtest.SendLines(t, s.client, frame[:100])
 			frontendtest.Await(t, "the connection moves", func() bool { return s.Metrics().ConnectionsMoved.Load() == 1 })

@@ -35,7 +35,7 @@ func startLoops(count int, host Host, cpus []int) (*loops, error) {
 		l.all = append(l.all, one)
 		err = l.spawn(i, cpus, func() {
 			defer logqueue.FlushOnPanic()
-			(&runner{loop: one, host: host}).run(ctx.Done())
+			(&runner{loop: one, host: host, hosting: hosting{oneCore: cores == 1}}).run(ctx.Done())
 		})
 		if err != nil {
 			l.stop()

@@ -29,6 +29,9 @@ func testMovingStorm(t *testing.T, e engine) {
 			t.Errorf("%d of %d connections moved: not a storm", moved, accepted)
 		}
 	})
+	t.Run("large frames on the loops", func(t *testing.T) {
+		movingStorm(t, e, stream.Options{LoopFrameBytesMax: 4 << 20})
+	})
 	t.Run("narrow budgets", func(t *testing.T) {
 		m := movingStorm(t, e, stream.Options{InFlightRequestsMax: 16})
 		if moved, accepted := m.ConnectionsMoved.Load(), m.ConnectionsAccepted.Load(); moved < accepted/4 {

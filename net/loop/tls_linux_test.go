@@ -73,7 +73,7 @@ func onEachTLSEngine(t *testing.T, test func(*testing.T, *tlsScene)) {
 	onEachEngine(t, func(t *testing.T, e engine) {
 		s := &tlsScene{t: t, pool: buffer.NewPool(t.Name(), 4<<20), random: rand.NewChaCha8([32]byte{}), turns: make(chan frontend.Turn, 1), closed: make(chan error, 1)}
 		events := stream.Events{Closed: func(_ net.Addr, reason error) { s.closed <- reason }}
-		s.Listener = e.listen(t, &frontendtest.Lines{OnLine: s.receive}, stream.Options{TLS: config, Pool: s.pool, Events: events})
+		s.Listener = e.listen(t, &frontendtest.Lines{OnLine: s.receive}, stream.Options{TLS: config, Pool: s.pool, Events: events, LoopFrameBytesMax: 512 << 10})
 		s.wire = &heldWrites{Conn: dial(t, s.Listener), pieceBytes: 1 << 20}
 		s.client = tls.Client(s.wire, config)
 		test(t, s)
@@ -122,6 +122,7 @@ func TestTLSStaysOnItsLoop(t *testing.T) {
 		for _, s.wire.pieceBytes = range []int{3, 1000, 1 << 20} {
 			s.expect(s.send(1, 100, 20<<10, 5000))
 		}
+		s.expect(s.send(100, 130<<10, 100))
 		if s.moved() || s.Metrics().ConnectionsLight.Load() != 1 {
 			t.Error("the connection has left its loop")
 		}

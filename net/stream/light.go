@@ -48,13 +48,14 @@ const (
 	Move
 )
 
-// Light is a connection that an event loop drives: small frames in, replies that the
+// Light is a connection that an event loop drives: frames in, replies that the
 // socket takes at once out. Whatever would have to wait makes it heavy: it then gets
 // goroutines (Verdict Move), for good, and goes on where it was, with what is half
 // read, the replies that are owed, and the Session, which notices nothing.
 // It becomes heavy with
 //
-//   - a frame of more than 32 KiB, which wants a block of its own, unless it is a rare one (see burstDebt),
+//   - a frame of more than Options.LoopFrameBytesMax,
+//   - a frame of more than 32 KiB while its loop is overloaded with such frames (see bulkLoad),
 //   - a reply that the socket does not take whole,
 //   - more requests or bytes in flight than one connection may have,
 //   - bytes for which the pool has no memory,
@@ -77,6 +78,7 @@ type Scratch struct {
 	spare *turn
 
 	decrypted decrypted
+	bulk      bulkLoad
 }
 
 // errHeavy says that the connection has to move before its next frame can be received.
@@ -97,7 +99,7 @@ func (l *Light) Open(descriptor Descriptor) Verdict {
 // ready with one system call.
 func (l *Light) Received(scratch *Scratch) Verdict {
 	l.borrow(scratch)
-	failure, heavy := l.decryptAndReceive()
+	failure, heavy := l.receiveMetered()
 	if !heavy { // else the writer goroutine writes, and the reader meets the failure
 		heavy = l.flush()
 		if failure != nil {
@@ -179,6 +181,21 @@ func (l *Light) verdict(heavy bool) Verdict {
 	return Stay
 }
 
+// receiveMetered is decryptAndReceive, and charges large frames to the loop. Only a connection that has sent one reads the clock.
+func (l *Light) receiveMetered() (failure error, heavy bool) {
+	r := &l.connection.reader
+	if r.trusted == 0 {
+		return l.decryptAndReceive()
+	}
+	began := stages.Now()
+	r.bulky = false
+	failure, heavy = l.decryptAndReceive()
+	if r.bulky || r.frameBytes > smallFrameBytesMax {
+		heavy = l.scratch.bulk.note(began, stages.Now()) || heavy
+	}
+	return failure, heavy
+}
+
 // receive takes in what came and gives whole frames to the session. A failure is that of
 // the socket; heavy says that the connection has to move.
 func (l *Light) receive() (failure error, heavy bool) {
@@ -188,13 +205,35 @@ func (l *Light) receive() (failure error, heavy bool) {
 		return nil, false
 	}
 	r.arrival.resume()
-	if !l.makeRoom() {
-		return l.readEarly()
+	for first := true; ; first = false {
+		if !l.makeRoom() {
+			return l.readEarly()
+		}
+		if failure = l.fill(); r.end == r.start {
+			r.releaseBlock()
+			return failure, false
+		}
+		full := r.end == r.limit
+		heavy = l.deliver(full)
+		switch buffered := l.source().Buffered(); {
+		case failure != nil || r.ending != nil:
+			return failure, heavy
+		case heavy && buffered > 0:
+			return l.readEarly()
+		case heavy:
+			return nil, true
+		case buffered > 0: // what the loop has read goes beyond a large frame's block
+		case first && full && r.frameBytes > smallFrameBytesMax && !r.bulky: // the first read has told the frame's size
+		default:
+			return nil, false
+		}
 	}
-	if failure = l.fill(); r.end == r.start {
-		r.releaseBlock()
-		return failure, false
-	}
+}
+
+// deliver gives the whole frames to the session, and reports whether the connection has to move. full says that the last read
+// filled the block, so the rest may be in the socket.
+func (l *Light) deliver(full bool) (heavy bool) {
+	r := &l.connection.reader
 	switch err := r.deliver(); {
 	case errors.Is(err, errHeavy):
 		heavy = true
@@ -203,23 +242,28 @@ func (l *Light) receive() (failure error, heavy bool) {
 	}
 	if r.start == r.end {
 		r.releaseBlock()
-	} else if !heavy && r.end < r.limit { // with a full block, the rest may be in the socket
+	} else if !heavy && !full {
 		r.arrival.awaitBytes()
 	}
 	r.notePartial()
-	// A large frame has begun, or has come.
-	heavy = heavy || !r.burst.allows(r.frameBytes) || r.frameBytes == 0 && r.end-r.start > smallFrameBytesMax
-	return failure, heavy
+	r.notePaced()
+	if r.frameBytes == 0 { // the end of a delimited frame has not come
+		return heavy || r.end-r.start > smallFrameBytesMax
+	}
+	return heavy || r.frameBytes > l.connection.listener.options.LoopFrameBytesMax
 }
 
-// makeRoom sees to it that the block has room for what the loop has read, and for the
+// makeRoom sees to it that the block has room for more of a large frame, or else for what the loop has read and for the
 // frame that it begins or continues. It returns false when the pool has no memory.
 func (l *Light) makeRoom() bool {
 	r := &l.connection.reader
+	if r.frameBytes > smallFrameBytesMax {
+		return r.makeRoomForLarge(r.frameBytes) == nil
+	}
 	buffered := max(l.source().Buffered(), 1)
 	have := r.end - r.start
 	if r.block != nil && len(r.block.Bytes())-r.end >= buffered && len(r.block.Bytes())-r.start >= r.frameBytes {
-		r.limit = len(r.block.Bytes())
+		r.limit = min(len(r.block.Bytes()), r.end+readAheadBytesMax) // also in the rest of a large frame's block
 		return true
 	}
 	need := max(have+buffered, r.frameBytes)

@@ -28,6 +28,9 @@ type Options struct {
 	// closes the connection before anything is allocated for it. Default 100 MiB,
 	// or what the pool can hold (FrameBytesMaxOf) when that is less.
 	FrameBytesMax int
+	// LoopFrameBytesMax is the largest frame that an event loop receives. A larger one moves its connection to goroutines,
+	// because Session.Receive would delay the loop's other connections. Default 128 KiB.
+	LoopFrameBytesMax int
 	// OversizedFrames lets FrameBytesMax exceed what the pool can hold. Such frames are received
 	// one at a time, in the pool's oversized buffer.
 	OversizedFrames bool
@@ -127,6 +130,7 @@ func FrameBytesMaxOf(poolBytes int64) int {
 // EnsureDefaults fills in what is zero.
 func (o *Options) EnsureDefaults() {
 	setDefault(&o.InFlightBytesPerConnectionMax, 32<<20)
+	setDefault(&o.LoopFrameBytesMax, firstBytes)
 	setDefault(&o.InFlightRequestsMax, 1024)
 	setDefault(&o.ConnectionsMax, 10_000)
 	setDefault(&o.ConnectionsPerAddressMax, o.ConnectionsMax)

@@ -63,7 +63,8 @@ type reader struct {
 	trusted   int // size of the largest frame that came whole
 	due       int // how much of the large frame that has begun has to come next
 
-	burst burstDebt
+	// bulky says that a large frame was delivered since the loop last cleared it.
+	bulky bool
 
 	// early are bytes that a loop has read and found no memory for. They come
 	// before those in the socket.
@@ -142,10 +143,9 @@ func (r *reader) deliver() error {
 		data := frame.Bytes()[r.start : r.start+n : r.start+n]
 		r.start += n
 		r.frameBytes = 0
-		r.burst.note(n)
 		large := n > smallFrameBytesMax
 		if large {
-			r.trusted = max(r.trusted, n)
+			r.trusted, r.bulky = max(r.trusted, n), true
 		}
 		if n >= readAheadBytesMax {
 			r.readAhead = readAheadBytesMin // what is read ahead of such a frame is copied
@@ -379,9 +379,13 @@ func (r *reader) makeRoom() error {
 
 // replace moves what is half read to a new block of wantBytes, or, when the pool cannot spare that much, of
 // needBytes, which it waits for. Meanwhile the bytes are on the Go heap: see large.go for the bound.
+// An event loop cannot wait, and gets errHeavy instead.
 func (r *reader) replace(needBytes, wantBytes int) error {
 	if r.moveTo(r.tryBlock(needBytes, wantBytes)) {
 		return nil
+	}
+	if !r.connection.heavy.Load() {
+		return errHeavy
 	}
 	aside := bytes.Clone(r.block.Bytes()[r.start:r.end])
 	r.releaseBlock()
