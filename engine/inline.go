@@ -20,13 +20,19 @@ import (
 //
 // A caller runs only the journal's write and fsync. It wakes the shard for jobs, other operations and earlier timers, and
 // queues the completion if the shard is awake by then.
+//
+// Nothing interrupts a system call on a hung disk, not even io_uring_enter (blocked.go). A caller that must be able to stop
+// waiting therefore leaves the write and the second visit to the shard's committer goroutine. That is no switch between
+// threads: Go runs a goroutine that was just woken on the waker's thread as soon as the waker parks, and the response
+// returns in the same way. If the write hangs, the caller resumes on another thread. The write uses only the shard's memory.
 
 // inlineOperationsMax is a frame's write and its fsync.
 const inlineOperationsMax = 2
 
 // shardInline is a shard's state for inline calls.
 type shardInline struct {
-	appending sync.Mutex // held during an inline append
+	appending sync.Mutex           // held during an inline append
+	commits   chan *disk.Operation // passes an append's first operation, and appending, to the committer
 
 	wakeAt     time.Duration // when the lent shard's sleep ends
 	overlapped bool          // the latest append found another in progress
@@ -34,6 +40,17 @@ type shardInline struct {
 
 // lendsToCallers excludes engines in which logs can move.
 func (s *shard) lendsToCallers() bool { return s.options.InlineCalls && len(s.engine.shards) == 1 }
+
+// startCommitter precedes the shard's first sleep, and stop follows its end.
+func (s *shard) startCommitter() (stop func()) {
+	s.inline.commits = make(chan *disk.Operation, 1)
+	go func() {
+		for op := range s.inline.commits {
+			s.commitInline(op)
+		}
+	}()
+	return func() { close(s.inline.commits) }
+}
 
 // lendToCallers allows visits during a sleep, and returns how long that may be.
 func (s *shard) lendToCallers(timeout time.Duration) time.Duration {
@@ -57,16 +74,38 @@ func (s *shard) awaitInlineAppend() {
 // AppendInline is like Append. If the engine has Options.InlineCalls and no other append is in progress, it commits the
 // group on the calling thread, which then blocks in system calls and runs the callbacks. The response may still come later.
 func (e *Engine) AppendInline(group *AppendGroup) {
+	if op := e.beginInline(group); op != nil {
+		e.shards[0].commitInline(op)
+	}
+}
+
+// AppendInlineAsync is like AppendInline, but never blocks on the disk. It is fastest if the caller then waits for the response.
+func (e *Engine) AppendInlineAsync(group *AppendGroup) {
+	if op := e.beginInline(group); op != nil {
+		e.shards[0].inline.commits <- op
+	}
+}
+
+// beginInline takes or queues the group. If it returns an operation, inline.appending is locked, and commitInline must follow.
+func (e *Engine) beginInline(group *AppendGroup) *disk.Operation {
 	s := e.shards[0]
 	if !s.lendsToCallers() || !s.inline.appending.TryLock() {
 		e.Append(group)
-		return
+		return nil
 	}
-	defer s.inline.appending.Unlock()
 	op, taken := s.takeInline(group)
 	if !taken {
 		e.Append(group)
 	}
+	if op == nil {
+		s.inline.appending.Unlock()
+	}
+	return op
+}
+
+// commitInline runs op and the fsync that may follow it, and unlocks inline.appending.
+func (s *shard) commitInline(op *disk.Operation) {
+	defer s.inline.appending.Unlock()
 	for count := 1; op != nil; count++ {
 		s.journal.runBlocking(op) // set once, before the first frame
 		op = s.completeInline(op, count < inlineOperationsMax)

@@ -221,6 +221,44 @@ func TestInlineAppendFollowsQueuedOnes(t *testing.T) {
 	}
 }
 
+func TestAsyncInlineAppendReturnsDuringItsWrite(t *testing.T) {
+	for name, durableWrites := range map[string]bool{"durable write": true, "write and fsync": false} {
+		t.Run(name, func(t *testing.T) {
+			r := newInlineRig(t, durableWrites)
+			hung, resume := make(chan struct{}), make(chan struct{})
+			r.disk.ran.Store(new(func(op *disk.Operation) {
+				if isCommit(op) {
+					close(hung)
+					<-resume
+				}
+			}))
+			for range 100 { // the shard may happen to be awake
+				w := r.newAppend()
+				r.whenLent(func(*shard) {})
+				r.engine.AppendInlineAsync(&w.AppendGroup)
+				select {
+				case <-w.answered:
+					continue
+				case <-hung:
+				}
+				go r.engine.Close(context.Background())
+				select {
+				case <-r.shard.ended:
+					t.Error("the shard ended during the write")
+				case <-time.After(50 * time.Millisecond):
+				}
+				close(resume)
+				r.must(w.await().Err)
+				if _, open := <-r.shard.inline.commits; open {
+					t.Error("the committer has outlived the shard")
+				}
+				return
+			}
+			t.Fatal("the committer never ran a commit")
+		})
+	}
+}
+
 func TestShardEndsAfterAnInlineWrite(t *testing.T) {
 	for name, end := range map[string]func(*inlineRig){
 		"close":          func(r *inlineRig) { go r.engine.Close(context.Background()) },

@@ -88,6 +88,10 @@ func (e *Engine) loop(s *shard) {
 		defer release()
 		s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
 	}
+	if s.lendsToCallers() {
+		stop := s.startCommitter()
+		defer stop()
+	}
 	for yieldedAt := s.now; ; {
 		var err error
 		if s.now-yieldedAt < yieldInterval {

@@ -24,7 +24,7 @@ var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 
 // Append appends records atomically, and returns the offset of the first when they are durable. The others follow it.
 // It keeps no reference to them. It blocks while too many appends of the store are in progress.
-// A lone writer is faster with a context that cannot be canceled, because its own thread then makes the system calls.
+// The end of the context ends the wait, even on a hung disk.
 //
 // After [ErrInvalid], [ErrTooLarge], [ErrNoSpace] or [ErrClosed], nothing was appended. After any other error, such as
 // that of a context that ends during the call, the records may be appended all the same.
@@ -128,10 +128,13 @@ func (l *Log) submit(ctx context.Context, pipeline *Pipeline, offset int64, reco
 	if pipeline != nil {
 		r.group.Series = &pipeline.series
 	}
-	if waitsAnyway := pipeline == nil && ctx.Done() == nil; waitsAnyway {
-		l.store.engine.AppendInline(&r.group)
-	} else {
+	switch {
+	case pipeline != nil:
 		l.store.engine.Append(&r.group)
+	case ctx.Done() != nil:
+		l.store.engine.AppendInlineAsync(&r.group)
+	default:
+		l.store.engine.AppendInline(&r.group)
 	}
 	return p, nil
 }

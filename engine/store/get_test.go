@@ -15,14 +15,19 @@ func numberedValue(offset int64, version int) []byte {
 	return append(fmt.Appendf(nil, "%06d.%d", offset, version), make([]byte, (offset*31+int64(version)*7)%256)...)
 }
 
-// appendNumbered uses a context that cannot be canceled, so that it can run inline.
+// appendNumbered alternates between the two ways to commit inline: with a context that can be canceled, and without.
 func appendNumbered(l *Log, count, version int) error {
 	_, end := l.Offsets()
 	values := make([][]byte, count)
 	for i := range values {
 		values[i] = numberedValue(end+int64(i), version)
 	}
-	return errorOf(l.Append(context.Background(), values...))
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if end/int64(count)%2 == 0 {
+		ctx = context.Background()
+	}
+	return errorOf(l.Append(ctx, values...))
 }
 
 func expectNumbered(t *testing.T, l *Log, from, to int64, version int) {
