@@ -25,6 +25,7 @@ func TestConsumerLifecycle(t *testing.T) {
 		"commit during poll": commitsDuringPoll, "commit order": commitsKeepOrder, "commit after loss": commitsAfterLoss,
 		"close during poll": closesDuringPoll, "close with the client": closesWithClient,
 		"deleted group": startSurvivesDeletedGroup, "recreated topic": followsRecreatedTopic, "out of range": restartsAtOffsetOutOfRange,
+		"start past the end":            rejectsStartPastEnd,
 		"worker closes with the client": workerClosesWithClient, "handler hangs": handlerHangs, "worker callbacks panic": workerCallbacksPanic,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -307,6 +308,22 @@ func restartsAtOffsetOutOfRange(f *fixture) {
 	}
 	f.check(c.Commit(f.ctx))
 	f.wantCommitted(config.Group, 3)
+}
+
+func rejectsStartPastEnd(f *fixture) {
+	for _, config := range []client.ConsumerConfig{
+		{Start: client.AtOffset(6)},
+		{Partitions: map[client.TopicPartition]client.Position{f.first(): client.AtOffset(6)}},
+	} {
+		config.Topics, config.Group = []string{f.topic}, f.topic
+		_, err := f.NewConsumer(f.ctx, config)
+		f.wantErr(err, client.ErrOffsetOutOfRange)
+		f.wantCommitted(f.topic, -1)
+	}
+	for _, start := range []int64{5, 6} { // the second does not apply, because the group has an offset
+		f.check(f.consumer(client.ConsumerConfig{Group: f.topic, Start: client.AtOffset(start)}).Close(f.ctx))
+		f.wantCommitted(f.topic, 5)
+	}
 }
 
 func (f *fixture) work(ctx context.Context, config client.WorkerConfig, handler client.Handler) <-chan error {

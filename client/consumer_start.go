@@ -73,6 +73,9 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator) (committed 
 		return false, err
 	}
 	s.noteSubscribed(all)
+	if err := s.checkEnds(ctx, s.configuredOffsets(all)); err != nil {
+		return false, err
+	}
 	unstarted := slices.DeleteFunc(all, func(c *cursor) bool { return !c.lacksOffset() })
 	for _, c := range unstarted {
 		c.next = s.chooseStart(c)
@@ -93,6 +96,18 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator) (committed 
 	return len(resolved) > 0, resolveErr
 }
 
+// configuredOffsets returns the starts that AtOffset has set and that may apply, also after an abort of pending offsets.
+func (s *Consumer) configuredOffsets(all []*cursor) commitTargets {
+	targets := commitTargets{}
+	for _, c := range all {
+		_, seen := s.groupOffsets[c.id]
+		if start := s.chooseStart(c); !seen && start.kind == atOffset && start.value > 0 {
+			targets[c] = start.value
+		}
+	}
+	return targets
+}
+
 func (s *Consumer) subscribedPartitions() (count int) {
 	for _, t := range s.subscribedTopics() {
 		count += len(t.Leaders)
@@ -108,8 +123,7 @@ func (s *Consumer) fetchSubscribed(ctx context.Context, to *coordinator) (all []
 		}
 	}
 	err = to.fetchOffsets(ctx, all)
-	// An offset is unavailable while a transaction is about to change it. That partition needs no start now.
-	if p, ok := errors.AsType[*PartitionError](err); err != nil && (!ok || p.Err != ErrUnavailable) {
+	if err != nil && !errors.Is(err, errOffsetPending) { // that partition needs no start now
 		return nil, err
 	}
 	return all, nil

@@ -10,6 +10,11 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
+var errOffsetPending error = &Error{
+	Code:    int16(wire.CodeUnavailable),
+	Message: "the group's offset is pending in an open transaction, until that ends or times out",
+}
+
 // coordinator routes requests to the broker that coordinates a group or a transactional ID.
 type coordinator struct {
 	client  *Client
@@ -62,8 +67,12 @@ var withEpochs = map[wire.Kind]wire.Kind{wire.KindCommit: wire.KindCommitV2, wir
 func (c *coordinator) fetchOffsets(ctx context.Context, cursors []*cursor) (first error) {
 	for chunk := range slices.Chunk(cursors, startPartitionsMax) {
 		err := c.exchangeOffsets(ctx, wire.KindCommitted, wire.Member{Group: c.group, Epoch: -1}, chunk, (*cursor).moveTo)
-		if _, partial := errors.AsType[*PartitionError](err); err != nil && !partial {
+		failed, partial := errors.AsType[*PartitionError](err)
+		if err != nil && !partial {
 			return err
+		}
+		if partial && failed.Err == ErrUnavailable { // the code has no other cause in one partition of this response
+			failed.Err = errOffsetPending
 		}
 		first = cmp.Or(first, err)
 	}
