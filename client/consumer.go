@@ -33,7 +33,8 @@ type ConsumerConfig struct {
 	// Rack reads each partition from an in-sync replica with that broker.rack, if there is one.
 	Rack string
 	// Start is where to begin in Topics if the group has no committed offset. Default Earliest(). Any other start is
-	// committed at once, also with ManualCommit. Partitions and topics that are created later are read from their beginning.
+	// committed at once, also with ManualCommit, unless it is past the end, which gives ErrOffsetOutOfRange. Partitions
+	// and topics that are created later are read from their beginning.
 	Start Position
 	// ManualCommit leaves commits to the application. By default the records that a later Poll has confirmed are
 	// committed every 5 seconds, before a partition is given up, and by Close.
@@ -109,7 +110,7 @@ type Consumer struct {
 	announceAt      time.Time // when OnAssigned may be called again after a panic
 	ending          participation
 	input           pendingInput
-	lostPolled      bool // a partition was revoked whose cursor was polled
+	lostPolled      bool // a partition was revoked whose polled records the group will read again
 	hasSkipped      bool // a cursor has skipped set
 	patternIsNew    bool // the group had no offsets in the topics of TopicPattern
 	rewoundForClose bool // the cursors are at the confirmed positions

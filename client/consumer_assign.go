@@ -136,7 +136,8 @@ func (s *Consumer) assign(wanted []wire.Partition, start Position) map[wire.Part
 		}
 	}
 	for _, c := range old {
-		c.feed, c.revoked, s.lostPolled = nil, s.member != nil, s.lostPolled || c.polled
+		c.feed, c.revoked = nil, s.member != nil
+		s.lostPolled = s.lostPolled || c.polled && (!c.resolved() || c.committed != c.next.value)
 	}
 	return old
 }

@@ -84,6 +84,7 @@ func (s *Consumer) commitChosen(ctx context.Context, choose func() (commitTarget
 	if err := s.state.acquire(ctx); err != nil {
 		return err
 	}
+	s.input.noteSeparateCommit()
 	targets, err := choose()
 	unchecked := targets.unchecked()
 	s.state.release()

@@ -33,11 +33,11 @@ func (s *Consumer) join(ctx context.Context, own *ledger, o *outcome, aborting b
 	}
 	defer s.state.release()
 	s.input.link(s.client, own)
-	if aborting && s.input.first != 0 {
-		own.noteRewind()
-	}
 	if o == nil {
 		return nil
+	}
+	if aborting && s.input.first != 0 {
+		own.noteRewinding(s.input.trace)
 	}
 	if earlier := s.ending.outcome; earlier != nil && earlier != o {
 		switch state := earlier.state(); {
@@ -159,8 +159,8 @@ func (s *Consumer) endTransaction(state outcomeState) {
 		}
 		state = outcomeAborted // the transaction has no output for it, and the application expects it again
 	}
-	if state != outcomeCommitted && !ended.outcome.hasRecords.Load() {
-		ledgers.noteRewind(&s.input)
+	if state != outcomeCommitted {
+		ledgers.noteRewind(&s.input, ended.outcome.sealed)
 	}
 	s.lostPolled = false
 	s.input.clear()

@@ -126,7 +126,7 @@ func (p *partition) overloaded() bool {
 // forget drops the state of a topic that has left the metadata. A transactional producer keeps its ID, so it needs the
 // sequence numbers until the next transaction, in case the topic returns.
 func (p *Producer) forget(t *topicState) {
-	if p.txn.coordinator != nil && slices.ContainsFunc(t.partitions, func(part *partition) bool { return part.sequence != 0 }) {
+	if p.txn.coordinator != nil && t.hasSequenced() {
 		return
 	}
 	delete(p.topics, t.ID)

@@ -41,10 +41,9 @@ const (
 
 // outcome tells consumers how a transaction has ended, also if the call that ended it did not name them.
 type outcome struct {
-	sealed     tick // when the first call began to end the transaction
-	producer   context.Context
-	known      atomic.Uint32
-	hasRecords atomic.Bool
+	sealed   tick // when the first call began to end the transaction
+	producer context.Context
+	known    atomic.Uint32
 }
 
 func (o *outcome) state() outcomeState {
@@ -121,6 +120,9 @@ func (p *Producer) startTransaction(next wire.Producer, ended outcomeState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t.outcome != nil {
+		if ended == outcomeCommitted {
+			ledgers.noteCommit(t.ledger)
+		}
 		if t.used || t.failed != nil || !p.closed { // Close also aborts when nothing was begun
 			t.ledger.noteEnd(ended == outcomeCommitted)
 		}
@@ -181,7 +183,6 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer, aborting boo
 	}
 	p.mu.Lock()
 	p.txn.ending = true
-	p.txn.outcome.hasRecords.Store(p.txn.used)
 	if aborting {
 		p.discardBuffered()
 	}
@@ -211,6 +212,9 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 		case t.failed != nil:
 			return t.failed
 		case !t.commitSent:
+			if err := p.checkOutputExists(); err != nil {
+				return err
+			}
 			if err := ledgers.checkOutput(t.ledger, consumers); err != nil {
 				return err
 			}
@@ -231,6 +235,24 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 		t.commitSent = true
 		return p.nextTransaction(ctx, wire.KindEndTxn, &wire.EndTxn{Transaction: id, Commit: 1}, outcomeCommitted)
 	})
+}
+
+// checkOutputExists fails a transaction that has lost records with their topic, which the coordinator would commit.
+func (p *Producer) checkOutputExists() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.syncMetadata()
+	for _, t := range p.topics {
+		if t.deleted && t.hasSequenced() && !p.view.isDenied(t.Name) {
+			return fmt.Errorf("%w: cannot commit records whose topic was deleted: %w: %s", ErrTransactionState, ErrUnknownTopic, t.Name)
+		}
+	}
+	return nil
+}
+
+// hasSequenced reports whether a transactional producer has sent records to the topic in its open transaction.
+func (t *topicState) hasSequenced() bool {
+	return slices.ContainsFunc(t.partitions, func(part *partition) bool { return part.sequence != 0 })
 }
 
 // AbortTransaction discards the transaction and rewinds the given consumers to where it began. It may be repeated

@@ -5,26 +5,13 @@ package client
 // Instead, every transactional producer keeps a ledger of the output that it has not committed, and every commit of
 // offsets compares the consumer's pending input with the ledgers. Those belong to the process, because a program may
 // replace a producer together with its Client before the consumer has met either. A logical clock orders the events.
-//
-// Output that was written since the input was polled, and not committed, blocks the commit. The exception is output
-// whose records have all been produced again before the consumer polled again. If another producer's transaction is
-// still open, CommitTransaction first waits for it, because in a pool of producers it serves another consumer.
-//
-// The client cannot see which output stems from which input, so it has to choose the output that counts:
-//
-//   - That of each transactional ID that the consumer has been passed to, in any Client.
-//   - When the consumer commits with an ID for the first time, and that producer wrote nothing for the first pending
-//     records, that of a possible predecessor. This is a producer that has not been passed a consumer since it wrote,
-//     and that shares a Client with the consumer or the committing producer, or began with the same topic as the latter.
+// transaction_audit.go makes that comparison.
 
 import (
-	"context"
-	"fmt"
 	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 	"weak"
 )
 
@@ -38,19 +25,6 @@ const (
 	outputHashesMax = 1024
 	// ledgerHashesMax bounds the hashes of a ledger's aborts. Older ones lose theirs, and can then only be rewound.
 	ledgerHashesMax = 8 * outputHashesMax
-
-	// A commit waits for otherTransactionWait for another producer's transaction, and checks it at intervals that
-	// grow to otherTransactionCheck.
-	otherTransactionWait  = 5 * time.Second
-	otherTransactionCheck = 50 * time.Millisecond
-)
-
-var (
-	errOutputAborted = fmt.Errorf("%w: cannot commit records whose output may have been aborted: "+
-		"pass the consumer to AbortTransaction, or create a new consumer, to read them again", ErrTransactionState)
-
-	errOutputOpen = fmt.Errorf("%w: cannot commit records whose output may be in another open transaction: "+
-		"commit that one first, or pass the consumer to AbortTransaction to read them again", ErrTransactionState)
 )
 
 // tick is a time of the logical clock. Zero means never.
@@ -80,10 +54,13 @@ type output struct {
 	began, wrote tick // of the first and the last record
 	ended        tick
 	records      int
-	rewinds      bool     // its abort rewinds a consumer
 	topic        uint64   // hash of the first record's topic
 	hashes       []uint32 // of the first records
-	orphaned     bool     // its input may have been rewound
+
+	rewinds  []*inputTrace // the consumers with pending input that its abort names
+	derived  bool          // it has records that are newer than that input
+	blocked  bool          // an audit has failed its commit
+	refilled tick          // when it had as many records as the aborted transaction before it
 }
 
 // contains reports whether o has all records of other, in any order.
@@ -102,6 +79,11 @@ func (o *output) contains(other *output) bool {
 		unmatched[hash]--
 	}
 	return true
+}
+
+// overlaps reports whether o has any record of other.
+func (o *output) overlaps(other *output) bool {
+	return slices.ContainsFunc(o.hashes, func(hash uint32) bool { return slices.Contains(other.hashes, hash) })
 }
 
 // abortedOutput is output that is lost unless it is repeated.
@@ -196,6 +178,9 @@ func (l *ledger) noteRecord(r *Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open.add(r)
+	if n := len(l.aborted); n > 0 && l.open.records == l.aborted[n-1].records {
+		l.open.refilled = l.open.wrote
+	}
 }
 
 func (o *output) add(r *Record) {
@@ -230,6 +215,23 @@ func (l *ledger) noteSealed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sealed = logicalClock.Add(1)
+}
+
+// noteBlocked says that the open transaction cannot be committed, because the input of a consumer cannot.
+func (l *ledger) noteBlocked() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.open.blocked = true
+}
+
+// noteRewinding says that an abort of the open transaction names a consumer with pending input.
+func (l *ledger) noteRewinding(t *inputTrace) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !slices.Contains(l.open.rewinds, t) {
+		l.open.rewinds = append(l.open.rewinds, t)
+	}
+	l.open.derived = l.open.derived || t.isPendingAt(l.open.wrote)
 }
 
 // noteEnd ends the open transaction.
@@ -326,126 +328,9 @@ func (in *pendingInput) link(c *Client, l *ledger) {
 	} else {
 		in.client = weak.Make(c)
 		in.links = append(in.links[max(len(in.links)+1-linksMax, 0):], transactionLink{l.key, now, now})
+		in.publishLinks()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.claimed = now
-}
-
-// check returns an error unless the input may be committed outside a transaction.
-func (s *ledgerSet) check(in *pendingInput) error {
-	return s.audit(&audit{input: in, began: logicalClock.Add(1)})
-}
-
-// checkInTransaction returns an error unless the producer of own may commit the consumer's input.
-// REQUIRES: s.state, which it releases while it waits.
-func (s *Consumer) checkInTransaction(ctx context.Context, own *ledger) error {
-	own.mu.Lock()
-	a := audit{input: &s.input, own: own, output: own.open, began: own.sealed}
-	own.mu.Unlock()
-	var waited time.Duration
-	for delay := time.Millisecond; ; delay = min(2*delay, otherTransactionCheck) {
-		err := ledgers.audit(&a)
-		if err != errOutputOpen || waited >= min(otherTransactionWait, s.client.config.RetryTimeout) {
-			return err
-		}
-		s.unlocked(func() { pause(ctx, delay) })
-		if ctx.Err() != nil {
-			return fmt.Errorf("%w (%w)", err, context.Cause(ctx))
-		}
-		waited += delay
-	}
-}
-
-func (s *ledgerSet) audit(a *audit) (result error) {
-	if a.input.first == 0 || len(a.input.links) == 0 {
-		return nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.forgotten >= a.input.first {
-		return errOutputAborted
-	}
-	for _, l := range s.all {
-		switch err := a.judge(l); err {
-		case errOutputAborted:
-			return err
-		case errOutputOpen:
-			result = err
-		}
-	}
-	return result
-}
-
-// audit decides on one commit.
-type audit struct {
-	input  *pendingInput
-	own    *ledger // of the committing producer; nil outside a transaction
-	output output  // that is committed together with the input
-	began  tick    // a transaction that begins later is not waited for, and does not count
-}
-
-// judge returns why the output in l blocks the commit, or nil.
-func (a *audit) judge(l *ledger) error {
-	link := a.input.linkTo(l.key)
-	if link == nil && !a.mayHavePredecessor() {
-		return nil
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	counts := func(o *output) bool {
-		return o.wrote >= a.input.first && o.began < a.began && (link != nil || a.mayBePredecessor(l, o))
-	}
-	if l.forgotten >= a.input.first && (link != nil || a.sharesClient(l) && l.claimed <= l.forgotten) {
-		return errOutputAborted
-	}
-	for i := range l.aborted {
-		if o := &l.aborted[i]; counts(&o.output) && !a.isRepeated(&o.output, o.ended, o.repeated) {
-			return errOutputAborted
-		}
-	}
-	if l == a.own || !counts(&l.open) {
-		return nil
-	}
-	replaced := a.own != nil && l.open.wrote < a.own.created && (link == nil || l.key.matches(a.own.key))
-	switch {
-	case (l.closed || replaced) && a.isRepeated(&l.open, l.open.wrote, false):
-		return nil
-	case l.closed || replaced && link != nil:
-		return errOutputAborted
-	case replaced: // dropped, or at work for another consumer
-		return errOutputOpen
-	case link == nil:
-		return nil
-	case a.own != nil && l.sealed > a.began && link.until < l.open.began:
-		return nil // its commit, with other consumers, began later and may be waiting for this one
-	}
-	return errOutputOpen
-}
-
-// mayHavePredecessor reports whether a producer that the consumer does not know may have written its first output.
-func (a *audit) mayHavePredecessor() bool {
-	if a.own == nil {
-		return false
-	}
-	if link := a.input.linkTo(a.own.key); link != nil && link.since < a.input.first {
-		return false
-	}
-	return a.output.records == 0 || a.input.second != 0 && a.output.began > a.input.second
-}
-
-// mayBePredecessor reports whether o, of such a producer, may be that output. REQUIRES: l.mu.
-func (a *audit) mayBePredecessor(l *ledger, o *output) bool {
-	sameTopic := a.output.records > 0 && o.topic == a.output.topic && l.key.cluster == a.own.key.cluster
-	return o.records > 0 && l.claimed <= o.wrote && (sameTopic || a.sharesClient(l))
-}
-
-func (a *audit) sharesClient(l *ledger) bool {
-	return l.key.client == a.input.client || l.key.client == a.own.key.client
-}
-
-// isRepeated reports whether lost output is committed after all, earlier or now. After another Poll, equal records may
-// stem from other input.
-func (a *audit) isRepeated(lost *output, ended tick, earlier bool) bool {
-	return ended >= a.input.last && (earlier || a.output.contains(lost))
 }

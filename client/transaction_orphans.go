@@ -5,8 +5,8 @@ package client
 // therefore also trace each consumer that can take part in a transaction, and a commit compares its output with the
 // consumers that it does not name. An orphan fails at most one transaction of a producer, so an abort is the remedy.
 //
-// Input is also orphaned when the abort of one producer rewinds it while its output is in the transaction of another.
-// Only the abort of an empty transaction counts, or the producers of a pool would fail each other for ever.
+// A rewind also makes Poll return input again. Its output is then stored twice if the first copy was not aborted: if it
+// is in the transaction of another producer, was written again from memory, or was committed without the consumer.
 
 import (
 	"fmt"
@@ -21,6 +21,10 @@ const orphansMax = 1024
 var errInputOrphaned = fmt.Errorf("%w: cannot commit output whose consumer may have been closed, replaced or rewound, "+
 	"because the input will be read again: call AbortTransaction with the current consumers", ErrTransactionState)
 
+// errOutputRepeated is not ErrTransactionState, because another attempt would store the records twice.
+var errOutputRepeated = fmt.Errorf("%w: the transaction repeats records that an earlier CommitTransaction has stored "+
+	"without their consumer, which an abort has rewound since: pass the consumer to every commit of its output", ErrInvalidRequest)
+
 // inputTrace is what producers see of a consumer with Group and ManualCommit.
 type inputTrace struct {
 	cluster, group string
@@ -31,8 +35,27 @@ type inputTrace struct {
 	started     atomic.Uint64 // when Poll returned records for the first time ever
 
 	// Guarded by ledgerSet.mu.
-	closed tick
-	links  []transactionLink // set with closed
+	closed  tick
+	rewound tick // when the last transaction that has rewound it was sealed
+	links   []transactionLink
+	leftOut *leftOutCommit // nil if there is none
+}
+
+// leftOutCommit is the first commit without any consumer since the pending input was polled.
+type leftOutCommit struct {
+	output
+	key     transactionKey
+	rewound bool // Poll returns that input again
+}
+
+func (t *inputTrace) isPendingAt(at tick) bool {
+	first := t.first.Load()
+	return first != 0 && first <= at
+}
+
+// isLinked REQUIRES ledgers.mu.
+func (t *inputTrace) isLinked(key transactionKey) bool {
+	return slices.ContainsFunc(t.links, func(link transactionLink) bool { return link.key.matches(key) })
 }
 
 // publish copies the pending input to the trace.
@@ -41,6 +64,14 @@ func (in *pendingInput) publish() {
 		t.first.Store(in.first)
 		t.last.Store(in.last)
 		t.started.CompareAndSwap(0, in.first)
+	}
+}
+
+func (in *pendingInput) publishLinks() {
+	if t := in.trace; t != nil {
+		ledgers.mu.Lock()
+		defer ledgers.mu.Unlock()
+		t.links = slices.Clone(in.links)
 	}
 }
 
@@ -62,7 +93,7 @@ func (s *Consumer) closeInput() {
 	}
 	ledgers.mu.Lock()
 	defer ledgers.mu.Unlock()
-	t.closed, t.links = logicalClock.Add(1), slices.Clone(s.input.links)
+	t.closed = logicalClock.Add(1)
 	ledgers.inputs = slices.DeleteFunc(ledgers.inputs, func(other *inputTrace) bool { return other == t })
 	if s.input.first == 0 {
 		return
@@ -74,19 +105,44 @@ func (s *Consumer) closeInput() {
 	ledgers.orphans = append(ledgers.orphans, t)
 }
 
-// noteRewind marks the open transactions that may hold output for input which Poll will return again.
-func (s *ledgerSet) noteRewind(in *pendingInput) {
+// noteRewind says that Poll will return the pending input again, because of a transaction that was sealed at that time.
+func (s *ledgerSet) noteRewind(in *pendingInput, sealed tick) {
 	if in.first == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, l := range s.all {
-		if in.linkTo(l.key) != nil {
-			l.mu.Lock()
-			l.open.orphaned = l.open.orphaned || l.open.wrote >= in.first
-			l.mu.Unlock()
+	t := in.trace
+	t.rewound = sealed
+	if t.leftOut != nil && t.leftOut.wrote >= in.first {
+		t.leftOut.rewound = true
+	}
+}
+
+// noteCommit keeps the output of a commit that names no consumer for those whose input it may stem from.
+func (s *ledgerSet) noteCommit(l *ledger) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.sealed != 0 {
+		return
+	}
+	for _, t := range s.inputs {
+		related := t.isLinked(l.key) || len(t.links) == 0 && t.client == l.key.client
+		hasEarlier := t.leftOut != nil && (t.leftOut.rewound || t.isPendingAt(t.leftOut.wrote))
+		if related && t.isPendingAt(l.open.wrote) && !hasEarlier {
+			t.leftOut = &leftOutCommit{output: output{wrote: l.open.wrote, hashes: slices.Clone(l.open.hashes)}, key: l.key}
 		}
+	}
+}
+
+// noteSeparateCommit says that the application commits the input outside transactions, and so accepts duplicates.
+func (in *pendingInput) noteSeparateCommit() {
+	if t := in.trace; t != nil {
+		ledgers.mu.Lock()
+		defer ledgers.mu.Unlock()
+		t.leftOut = nil
 	}
 }
 
@@ -99,43 +155,68 @@ func (s *ledgerSet) checkOutput(l *ledger, named []*Consumer) error {
 	if l.open.records == 0 {
 		return nil
 	}
+	rewound := func(c *Consumer) bool { return l.open.began < c.input.trace.rewound }
 	orphaned := func(t *inputTrace) bool { return l.holdsOrphanedOutput(t, named) }
-	if l.open.orphaned || l.repeatsRewoundOutput(named) || l.open.began < s.forgottenOrphan || slices.ContainsFunc(s.orphans, orphaned) || slices.ContainsFunc(s.inputs, orphaned) {
+	switch {
+	case slices.ContainsFunc(named, rewound), l.repeatsRewoundOutput(named):
+		return errInputOrphaned
+	case l.open.began < s.forgottenOrphan, slices.ContainsFunc(s.orphans, orphaned), slices.ContainsFunc(s.inputs, orphaned):
 		return errInputOrphaned
 	}
-	return nil
+	return s.checkLeftOut(l, named)
 }
 
-func (l *ledger) noteRewind() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.open.rewinds = true
+// checkLeftOut compares the first output after a rewind with the commit that has left the consumer out. It does so once,
+// so that a program can accept the duplicates. REQUIRES: s.mu and l.mu.
+func (s *ledgerSet) checkLeftOut(l *ledger, named []*Consumer) (err error) {
+	for _, t := range s.inputs {
+		earlier := t.leftOut
+		if earlier == nil || !earlier.rewound {
+			continue
+		}
+		if isNamed(t, named) || len(named) == 0 && earlier.key.matches(l.key) {
+			t.leftOut = nil
+			if l.open.overlaps(&earlier.output) {
+				err = errOutputRepeated
+			}
+		}
+	}
+	return err
+}
+
+func isNamed(t *inputTrace, named []*Consumer) bool {
+	return slices.ContainsFunc(named, func(s *Consumer) bool { return s.input.trace == t })
 }
 
 // repeatsRewoundOutput reports whether the application has written aborted output again from memory, although the abort
-// has rewound its input and Poll has not returned that yet. REQUIRES: l.mu.
+// has rewound its input and Poll had not returned that yet. REQUIRES: l.mu.
 func (l *ledger) repeatsRewoundOutput(named []*Consumer) bool {
-	hasInput := func(s *Consumer) bool { return s.input.trace.first.Load() != 0 }
-	if len(l.aborted) == 0 || len(named) == 0 || slices.ContainsFunc(named, hasInput) {
+	if len(l.aborted) == 0 || len(named) == 0 {
 		return false
 	}
-	last := &l.aborted[len(l.aborted)-1]
-	return last.rewinds && last.records > 0 && last.ended == l.lastEnd && l.open.contains(&last.output)
+	last, beforePoll := &l.aborted[len(l.aborted)-1], l.open
+	for _, s := range named {
+		switch first := s.input.trace.first.Load(); {
+		case first == 0:
+		case first <= l.open.refilled:
+			return false
+		default: // the later records may stem from that Poll
+			beforePoll.hashes = beforePoll.hashes[:min(len(beforePoll.hashes), last.records)]
+		}
+	}
+	return last.derived && last.ended == l.lastEnd && beforePoll.contains(&last.output)
 }
 
 // holdsOrphanedOutput reports whether the input of t is orphaned and may have output in the open transaction.
 // REQUIRES: ledgers.mu and l.mu.
 func (l *ledger) holdsOrphanedOutput(t *inputTrace, named []*Consumer) bool {
-	if first := t.first.Load(); first == 0 || l.open.wrote < first {
+	if !t.isPendingAt(l.open.wrote) || isNamed(t, named) {
 		return false
 	}
 	began := l.open.began
 	replaced, explained := false, false
 	for _, s := range named {
 		n := s.input.trace
-		if n == t {
-			return false
-		}
 		first := n.first.Load()
 		explained = explained || first != 0 && first < began
 		switch started := n.started.Load(); {
@@ -152,7 +233,7 @@ func (l *ledger) holdsOrphanedOutput(t *inputTrace, named []*Consumer) bool {
 	case t.closed < began: // or it is still open
 		return false
 	case len(t.links) > 0:
-		return slices.ContainsFunc(t.links, func(link transactionLink) bool { return link.key.matches(l.key) })
+		return t.isLinked(l.key)
 	}
 	return !l.hasCommitted && !explained && t.client == l.key.client // the first transaction of both
 }

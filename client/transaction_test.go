@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"slices"
@@ -20,6 +21,7 @@ const copiedRecords = 3
 type copier struct {
 	*fixture
 	address, out string
+	elsewhere    string // a second output topic, once it exists
 	consumer     *client.Consumer
 	producer     *client.Producer
 	spare        *client.Producer
@@ -48,6 +50,16 @@ func (c *copier) write(p *client.Producer, r client.Record) {
 	c.check(err)
 }
 
+// writeElsewhere writes a record that is not part of the copy.
+func (c *copier) writeElsewhere(p *client.Producer) {
+	if c.elsewhere == "" {
+		c.elsewhere = c.topic + "-elsewhere"
+		c.check(c.CreateTopic(c.ctx, c.elsewhere, client.TopicConfig{Partitions: 1}))
+	}
+	_, err := p.Produce(c.ctx, client.Record{Topic: c.elsewhere})
+	c.check(err)
+}
+
 func (c *copier) step(step string) {
 	at := client.TopicPartition{Topic: c.topic}
 	switch step {
@@ -64,10 +76,7 @@ func (c *copier) step(step string) {
 	case "send-first":
 		c.write(c.producer, c.polled[0])
 	case "send-elsewhere":
-		r := c.polled[0]
-		r.Topic = c.topic + "-elsewhere"
-		_, err := c.producer.Produce(c.ctx, r)
-		c.check(err)
+		c.writeElsewhere(c.producer)
 	case "send-reversed":
 		for _, r := range slices.Backward(c.polled) {
 			c.write(c.producer, r)
@@ -93,8 +102,19 @@ func (c *copier) step(step string) {
 	case "commit-both":
 		c.check(c.producer.CommitTransaction(c.ctx, c.consumer, c.dropped))
 	case "neighbor-poll":
-		c.neighbor = c.fixture.consumer(client.ConsumerConfig{Group: c.topic + "-neighbor", ManualCommit: true})
+		if c.neighbor == nil {
+			c.neighbor = c.fixture.consumer(client.ConsumerConfig{Group: c.topic + "-neighbor", ManualCommit: true, MaxPollRecords: 1})
+		}
 		c.read(c.neighbor, 1)
+	case "neighbor-commit":
+		c.check(c.producer.CommitTransaction(c.ctx, c.neighbor))
+	case "neighbor-rewind":
+		c.check(c.producer.AbortTransaction(c.ctx, c.neighbor))
+	case "pool": // both consumers get to know both producers
+		for _, p := range []*client.Producer{c.producer, c.spare} {
+			c.step("neighbor-poll")
+			c.check(p.AbortTransaction(c.ctx, c.consumer, c.neighbor))
+		}
 	case "neighbor-close":
 		c.check(c.neighbor.Close(c.ctx))
 	case "commit-neighbor-fails":
@@ -106,6 +126,20 @@ func (c *copier) step(step string) {
 		c.polled = nil
 	case "commit-fails":
 		c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrTransactionState)
+	case "commit-repeats":
+		c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer), client.ErrInvalidRequest)
+	case "commit-output-repeats":
+		c.wantErr(c.producer.CommitTransaction(c.ctx), client.ErrInvalidRequest)
+	case "commit-loses-topic":
+		err := c.producer.CommitTransaction(c.ctx, c.consumer)
+		c.wantErr(err, client.ErrTransactionState)
+		c.wantErr(err, client.ErrUnknownTopic)
+	case "delete-output":
+		c.check(c.DeleteTopic(c.ctx, c.out))
+	case "create-output":
+		c.check(c.CreateTopic(c.ctx, c.out, client.TopicConfig{Partitions: 1}))
+	case "delete-elsewhere":
+		c.check(c.DeleteTopic(c.ctx, c.elsewhere))
 	case "commit-output":
 		c.check(c.producer.CommitTransaction(c.ctx))
 	case "abort":
@@ -126,22 +160,24 @@ func (c *copier) step(step string) {
 	case "other-client-and-id":
 		c.producer = c.inOtherClient("-other")
 	case "spare-in-other-client":
-		c.check(c.CreateTopic(c.ctx, c.topic+"-elsewhere", client.TopicConfig{Partitions: 1}))
 		c.spare = c.inOtherClient("-spare")
 	case "unrelated-write-elsewhere":
-		_, err := c.spare.Produce(c.ctx, client.Record{Topic: c.topic + "-elsewhere"})
-		c.check(err)
+		c.writeElsewhere(c.spare)
 	case "unrelated-write":
 		c.write(c.spare, c.numbered(99))
 	case "unrelated-abort":
 		c.check(c.spare.AbortTransaction(c.ctx))
 	case "plain-commit":
 		c.check(c.consumer.Commit(c.ctx))
+	case "plain-commit-rejected":
+		c.wantErr(c.commitAt(c.ctx, c.consumer, 1000), client.ErrOffsetOutOfRange)
 	case "plain-commit-fails":
 		c.wantErr(c.consumer.Commit(c.ctx), client.ErrTransactionState)
 	case "commit-offsets-fails":
 		offsets := map[client.TopicPartition]int64{at: copiedRecords}
 		c.wantErr(c.consumer.CommitOffsets(c.ctx, offsets), client.ErrTransactionState)
+	case "seek-2":
+		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(2)))
 	case "seek-1":
 		c.check(c.consumer.Seek(c.ctx, at, client.AtOffset(1)))
 	case "rewind-and-resend":
@@ -262,7 +298,36 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 		"poll send close-consumer consumer-in-other-client poll send commit-fails rewind",
 		"close-consumer consumer-in-other-client poll send close-client open-consumer poll send commit-fails rewind",
 		"assigned poll send swap rewind swap poll send commit-fails rewind",
+		"poll send swap rewind swap poll send commit-fails rewind",
+		"poll send rewind-and-resend poll send commit-fails rewind",
+		"poll send send-elsewhere close other-id send-elsewhere commit-fails rewind",
+		"poll send abort swap commit-fails rewind",
+		"poll send commit-output poll send rewind poll send commit-repeats rewind seek-1",
+		"poll send commit-output poll send commit-output rewind poll send rewind poll send commit-output-repeats rewind seek-2",
+		"pool neighbor-poll poll send neighbor-rewind send-elsewhere commit-fails rewind",
+		"pool neighbor-poll poll send neighbor-rewind swap poll send commit-fails rewind",
+		"pool neighbor-poll poll send neighbor-rewind other-id send-elsewhere commit-fails rewind",
+		"pool neighbor-poll poll send abort swap send-elsewhere commit-fails rewind",
+		"pool neighbor-poll poll send rewind poll send-elsewhere commit-neighbor-fails send-too-late neighbor-rewind send commit-fails rewind",
+		// Faults.
+		"poll send delete-output commit-loses-topic rewind create-output",
+		"poll send delete-output create-output poll send commit-loses-topic rewind",
+		// A pool of producers.
+		"pool neighbor-poll poll send-elsewhere neighbor-rewind swap send commit",
+		"pool neighbor-poll poll send-elsewhere swap send commit swap neighbor-commit",
+		"pool neighbor-poll poll send-elsewhere swap rewind swap neighbor-commit",
+		"pool neighbor-poll poll send rewind poll send-elsewhere commit-neighbor-fails neighbor-rewind send commit",
 		// Correct programs.
+		"poll unrelated-write-elsewhere unrelated-abort poll send-all commit",
+		"poll unrelated-write-elsewhere unrelated-abort other-id send commit",
+		"swap send-elsewhere commit-output poll send-elsewhere abort swap poll send-elsewhere send-all commit",
+		"send-elsewhere poll send rewind send-elsewhere poll send commit",
+		"send-elsewhere poll rewind send-elsewhere poll send commit",
+		"poll send rewind send-elsewhere poll send commit",
+		"poll send-elsewhere commit-output plain-commit-rejected rewind poll send-elsewhere send commit",
+		"poll send-elsewhere commit-output send rewind poll send commit",
+		"poll send-elsewhere commit-output send commit poll send-elsewhere send rewind poll send-elsewhere send commit",
+		"poll send-elsewhere send commit poll send delete-elsewhere commit",
 		"spare-in-other-client assigned poll send-elsewhere swap send rewind swap commit-output",
 		"assigned poll swap rewind swap poll send commit",
 		"poll send commit new-consumer poll send commit",
@@ -298,7 +363,8 @@ func TestInputOfAbortedOutputIsNotCommitted(t *testing.T) {
 	}
 	for name, run := range map[string]func(*copier){
 		"lost commit": commitWithUnknownOutcome, "timeout": transactionTimesOut, "fenced": replacedProducerCannotAbort,
-		"automatic commits": automaticCommitsStopAtAbortedOutput,
+		"automatic commits": automaticCommitsStopAtAbortedOutput, "pending offsets": pendingOffsetsAreNamed,
+		"commit when revoked": commitsOutsideWhenRevoked,
 	} {
 		start(name, run)
 	}
@@ -385,6 +451,47 @@ func automaticCommitsStopAtAbortedOutput(c *copier) {
 	c.step("poll")
 	c.wantErr(c.consumer.Close(c.ctx), client.ErrTransactionState)
 	c.wantCommitted(c.topic+"-automatic", -1)
+}
+
+// The offsets stay pending because the commit fails at its second consumer.
+func pendingOffsetsAreNamed(c *copier) {
+	c.step("poll")
+	c.step("neighbor-poll")
+	c.check(c.neighbor.Seek(c.ctx, c.first(), client.AtOffset(1000)))
+	c.wantErr(c.producer.CommitTransaction(c.ctx, c.consumer, c.neighbor), client.ErrOffsetOutOfRange)
+	for wait := 100 * time.Millisecond; ; wait *= 2 { // until an attempt gets its response in time
+		ctx, cancel := context.WithTimeout(c.ctx, wait)
+		_, err := c.CommittedOffsets(ctx, c.topic, c.topic)
+		cancel()
+		c.wantErr(err, context.DeadlineExceeded)
+		if errors.Is(err, client.ErrUnavailable) {
+			if !strings.Contains(err.Error(), "open transaction") {
+				c.Errorf("the error does not name its cause: %v", err)
+			}
+			break
+		}
+	}
+	_, err := c.NewConsumer(c.ctx, client.ConsumerConfig{Topics: []string{c.topic}, Group: c.topic, Start: client.AtOffset(1000)})
+	c.wantErr(err, client.ErrOffsetOutOfRange)
+}
+
+// A Commit in OnRevoked passes during the first transaction. The input is then not read again, so its output must stay.
+func commitsOutsideWhenRevoked(c *copier) {
+	c.topic += "-wide"
+	c.check(c.CreateTopic(c.ctx, c.topic, client.TopicConfig{Partitions: 2}))
+	for partition := range 2 {
+		c.sendTo(client.TopicPartition{Topic: c.topic, Partition: int32(partition)}, partition, partition+1)
+	}
+	c.consumer = c.fixture.consumer(client.ConsumerConfig{Group: c.topic, ManualCommit: true,
+		OnRevoked: func(ctx context.Context, consumer *client.Consumer, _ []client.TopicPartition) {
+			_ = consumer.Commit(ctx)
+		},
+	})
+	c.polled = c.read(c.consumer, 2)
+	c.step("send-all")
+	c.newConsumer()
+	c.pollUntil(c.consumer, func() bool { return len(c.consumer.Assignment()) == 1 })
+	c.step("commit")
 }
 
 func TestTransactionalProducersOutliveTheirCluster(t *testing.T) {
