@@ -3,10 +3,8 @@ package client
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -42,6 +40,8 @@ type conn struct {
 	socket   net.Conn
 	writable signal
 	changed  signal // the broker has announced new metadata
+	// carriesRecords is false for a connection that has only calls.
+	carriesRecords bool
 
 	established atomic.Bool               // the handshake has completed
 	reports     atomic.Bool               // the broker sends progress reports
@@ -63,8 +63,11 @@ type conn struct {
 	writing                     []unansweredRequest // those of the write in progress
 }
 
-func newConn(p *pool, address string) *conn {
-	c := &conn{pool: p, address: address, writable: newSignal(), changed: newSignal(), pending: map[uint32]pendingRequest{}}
+func newConn(p *pool, key connKey) *conn {
+	c := &conn{
+		pool: p, address: key.address, carriesRecords: p.carriesRecords && !key.forCalls,
+		writable: newSignal(), changed: newSignal(), pending: map[uint32]pendingRequest{},
+	}
 	c.ctx, c.cancel = context.WithCancelCause(p.ctx)
 	c.requestReports()
 	return c
@@ -214,64 +217,24 @@ func (c *conn) serve() (err error) {
 	if c.socket, err = c.dial(); err != nil {
 		return c.explainMismatch(err, false)
 	}
-	if err := c.handshake(); err != nil {
+	session, err := c.handshake(wire.KindSession, &wire.Empty{})
+	if err != nil && !errors.Is(err, errSessionUnknown) {
 		return fmt.Errorf("native protocol handshake: %w", err)
 	}
 	c.established.Store(true)
 	c.pool.gates.connected(c.address)
 	c.pool.running.Go(c.writeLoop)
-	if c.pool.config.SASL != nil {
-		go c.renewSessions() // Close does not wait for a mechanism that ignores its context
-	}
+	go c.renewSessions(session) // Close does not wait for a mechanism that ignores its context
 	reader := bufio.NewReaderSize(c.socket, readBufferBytes)
-	for err == nil {
+	for {
 		f := frames.Get().(*frame)
-		if err = f.read(reader); err == nil {
-			err = c.dispatch(f)
+		if err := f.read(reader); err != nil {
+			return err
+		}
+		if err := c.dispatch(f); err != nil {
+			return err
 		}
 	}
-	return err
-}
-
-// explainMismatch adds a hint if the peer has closed a new connection or has responded in another protocol. Other errors,
-// such as a reset or a TLS alert, say nothing about the address. dialed is set if TLS and SASL, if any, have succeeded.
-func (c *conn) explainMismatch(err error, dialed bool) error {
-	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
-	switch {
-	case !notTLS && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, wire.ErrMalformed):
-		return err
-	case c.pool.config.TLS == nil:
-		return fmt.Errorf("%w (does the broker require TLS, and is this its native-addr?)", err)
-	case !dialed:
-		return fmt.Errorf("%w (does the broker use TLS, and is this its native-addr?)", err)
-	}
-	return fmt.Errorf("%w (is this the broker's native-addr?)", err)
-}
-
-func (c *conn) handshake() error {
-	var codec wire.Codec
-	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version, ClientID: c.pool.config.ClientID}
-	if _, err := c.socket.Write(codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, hello)); err != nil {
-		return err
-	}
-	var f frame
-	if err := f.read(c.socket); err != nil {
-		return c.explainMismatch(err, true)
-	}
-	if f.Code == wire.CodeUnsupported {
-		return fmt.Errorf("%w; this client needs version %d, so upgrade a broker that is older than Ringlog 0.3.0", f.err(), wire.Version)
-	}
-	if err := f.err(); err != nil {
-		return err
-	}
-	var welcome wire.Welcome
-	if err := codec.Decode(f.body, &welcome); err != nil {
-		return err
-	}
-	if len(welcome.Mechanisms) > 0 && c.pool.config.SASL == nil {
-		return errLoginRequired
-	}
-	return nil
 }
 
 func (c *conn) dispatch(f *frame) error {
@@ -289,10 +252,7 @@ func (c *conn) dispatch(f *frame) error {
 		return nil
 	}
 	if f.Kind == wire.KindThrottled {
-		var throttled wire.Throttled
-		err := new(wire.Codec).Decode(f.body, &throttled)
-		c.mutedUntil.Store(new(time.Now().Add(time.Duration(throttled.Millis) * time.Millisecond)))
-		return err
+		return c.noteThrottled(f)
 	}
 	c.mu.Lock()
 	request, ok := c.pending[f.ID]
@@ -308,6 +268,13 @@ func (c *conn) dispatch(f *frame) error {
 	}
 	request.respond(f.body, f.err())
 	return nil
+}
+
+func (c *conn) noteThrottled(f *frame) error {
+	var throttled wire.Throttled
+	err := new(wire.Codec).Decode(f.body, &throttled)
+	c.mutedUntil.Store(new(time.Now().Add(time.Duration(throttled.Millis) * time.Millisecond)))
+	return err
 }
 
 func (c *conn) writeLoop() {

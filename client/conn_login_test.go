@@ -1,7 +1,10 @@
 package client
 
 import (
+	"bufio"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"net"
@@ -24,40 +27,62 @@ type loginBroker struct {
 	rejects, vault atomic.Bool
 	busy           atomic.Int64 // requests about the session that are still to be turned away
 	dials, logins  atomic.Int64
+	passedOn       atomic.Int64 // logins, to another connection
+	expiries       sync.Map     // by session key
+	// A new connection is refused, is not accepted, or reaches a broker that knows no other session.
+	full, stalls, forgets atomic.Bool
 }
 
-func (b *loginBroker) dial(context.Context, string, string) (net.Conn, error) {
+func (b *loginBroker) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	b.dials.Add(1)
+	if b.stalls.Load() {
+		<-ctx.Done()
+	}
+	if b.full.Load() || ctx.Err() != nil {
+		return nil, net.ErrClosed
+	}
 	near, far := net.Pipe()
-	go func() {
-		defer far.Close()
-		var expires time.Time
-		for f := new(frame); f.read(far) == nil && (f.Kind == wire.KindAuthenticate || time.Now().Before(expires)); {
-			var response wire.Message = &wire.Empty{}
-			switch {
-			case (f.Kind == wire.KindAuthenticate || f.Kind == wire.KindSession) && b.busy.Add(-1) >= 0:
-				f.Code = wire.CodeUnavailable
-			case f.Kind == wire.KindAuthenticate && b.rejects.Load():
-				f.Code = wire.CodeAuthentication
-			case f.Kind == wire.KindAuthenticate:
-				b.logins.Add(1)
-				response, expires = &wire.Authenticate{}, time.Now().Add(b.lifetime)
-				if !b.tokenExpiry.IsZero() {
-					expires = b.tokenExpiry
-				}
-			case f.Kind == wire.KindSession && b.old:
-				f.Code = wire.CodeUnsupported
-			case f.Kind == wire.KindSession:
-				response = &wire.Session{RemainingMillis: time.Until(expires).Milliseconds()}
-			case f.Kind == wire.KindHello:
-				response = &wire.Welcome{Version: wire.Version}
-			case f.Kind == wire.KindMetadata:
-				response = &wire.Metadata{ClusterID: "c", Brokers: []wire.Broker{{ID: 1, Address: "a"}}}
-			}
-			_, _ = far.Write(new(wire.Codec).AppendFrame(nil, f.Header, response))
-		}
-	}()
+	go b.serve(far)
 	return near, nil
+}
+
+func (b *loginBroker) serve(socket net.Conn) {
+	defer socket.Close()
+	var key [16]byte
+	var expires atomic.Pointer[time.Time]
+	_, _ = rand.Read(key[:])
+	b.expiries.Store(key, &expires)
+	in := bufio.NewReader(socket)
+	for f := new(frame); f.read(in) == nil && (f.Kind == wire.KindAuthenticate || time.Now().Before(*expires.Load())); {
+		var response wire.Message = &wire.Empty{}
+		switch {
+		case (f.Kind == wire.KindAuthenticate || f.Kind == wire.KindSession) && b.busy.Add(-1) >= 0:
+			f.Code = wire.CodeUnavailable
+		case f.Kind == wire.KindAuthenticate && b.rejects.Load():
+			f.Code = wire.CodeAuthentication
+		case f.Kind == wire.KindAuthenticate:
+			b.logins.Add(1)
+			response = &wire.Authenticate{}
+			expires.Store(new(cmp.Or(b.tokenExpiry, time.Now().Add(b.lifetime))))
+		case f.Kind == wire.KindSession && b.old:
+			f.Code = wire.CodeUnsupported
+		case f.Kind == wire.KindSession:
+			_, _ = socket.Write(new(wire.Codec).AppendFrame(nil, wire.Header{Kind: wire.KindThrottled}, &wire.Throttled{})) // as a quota may
+			response = &wire.Session{RemainingMillis: time.Until(*expires.Load()).Milliseconds(), Key: key}
+		case f.Kind == wire.KindRenewSession && b.forgets.Load():
+			f.Code = wire.CodeInvalidRequest
+		case f.Kind == wire.KindRenewSession:
+			b.passedOn.Add(1)
+			other, _ := b.expiries.Load([16]byte(f.body))
+			other.(*atomic.Pointer[time.Time]).Store(expires.Load())
+			response = &wire.Session{RemainingMillis: time.Until(*expires.Load()).Milliseconds(), Key: [16]byte(f.body)}
+		case f.Kind == wire.KindHello:
+			response = &wire.Welcome{Version: wire.Version}
+		case f.Kind == wire.KindMetadata:
+			response = &wire.Metadata{ClusterID: "c", Brokers: []wire.Broker{{ID: 1, Address: "a"}}}
+		}
+		_, _ = socket.Write(new(wire.Codec).AppendFrame(nil, f.Header, response))
+	}
 }
 
 // connect returns a client and its connection.
@@ -94,6 +119,29 @@ func TestSessionIsRenewedOnItsConnection(t *testing.T) {
 			<-time.After(10 * time.Minute)
 			if logins := b.logins.Load(); first.failed() || logins > 26 {
 				t.Errorf("%s: %d logins: %v", name, logins, context.Cause(first.ctx))
+			}
+		})
+	}
+}
+
+func TestSessionForRecordsIsRenewedOnTheSide(t *testing.T) {
+	for name, disturb := range map[string]func(*loginBroker){
+		"undisturbed":     nil,
+		"no room":         func(b *loginBroker) { b.full.Store(true) },
+		"no answer":       func(b *loginBroker) { b.stalls.Store(true) },
+		"unknown session": func(b *loginBroker) { b.forgets.Store(true) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &loginBroker{lifetime: time.Minute}
+			c, _ := b.connect(t)
+			records, _ := newPool(c.ctx, c, func(*frame) {}).get("a")
+			synctest.Wait()
+			if disturb != nil {
+				disturb(b)
+			}
+			<-time.After(10 * time.Minute)
+			if passedOn := b.passedOn.Load(); records.failed() || (passedOn > 0) != (disturb == nil) || passedOn > 25 {
+				t.Errorf("%s: %d logins were passed on: %v", name, passedOn, context.Cause(records.ctx))
 			}
 		})
 	}

@@ -68,7 +68,7 @@ func (p *pool) connect(key connKey) (*conn, error) {
 	if c := p.conns[key]; c != nil && !c.failed() {
 		return c, nil
 	}
-	c := newConn(p, key.address)
+	c := newConn(p, key)
 	delay, err := p.gates.admit(key.address, time.Now())
 	if err != nil {
 		c.cancel(err)

@@ -23,6 +23,7 @@ type handler func(c *call, ctx context.Context) (wire.Message, error)
 var handlers = map[wire.Kind]handler{
 	wire.KindAuthenticate:    (*call).authenticate,
 	wire.KindSession:         handle((*call).describeSession),
+	wire.KindRenewSession:    handle((*call).renewSession),
 	wire.KindPing:            handle((*call).ping),
 	wire.KindMetadata:        handle((*call).metadata),
 	wire.KindCreateTopic:     handle((*call).createTopic),

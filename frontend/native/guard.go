@@ -1,44 +1,19 @@
 package native
 
 import (
-	"bytes"
-	"context"
-	"errors"
-
 	"ringlog/broker"
 	"ringlog/frontend/security"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )
 
-func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
-	body := bytes.Clone(c.body)
-	c.frame.Release()
-	var request wire.Authenticate
-	if err = new(wire.Codec).Decode(body, &request); err == nil && request.Mechanism != "" {
-		err = c.security.Begin(request.Mechanism)
-	}
-	var token []byte
-	if err == nil {
-		token, _, err = c.security.Step(ctx, request.Token)
-	}
-	loggedIn := len(c.security.Mechanisms()) > 0 && !c.security.NeedsSASL()
-	sessionEnded := errors.Is(err, security.ErrAuthentication) // by Step, which leaves time for the response
-	if errors.Is(err, security.ErrRetryLogin) || err != nil && loggedIn && !sessionEnded {
-		c.conn.Close(err)
-	}
-	return &wire.Authenticate{Token: token}, err
-}
-
-func (c *call) describeSession(context.Context, *wire.Empty) (wire.Message, error) {
-	return &wire.Session{RemainingMillis: c.security.Remaining().Milliseconds()}, nil
-}
-
 // authorize has the operations that each control request requires. A request that is not listed is denied.
 func (c *call) authorize(request wire.Message) error {
 	s := c.security
 	switch q := request.(type) {
 	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest, *wire.CreateTopic, *wire.CreateTopicV2: // the handlers check each topic
+		return nil
+	case *wire.RenewSession: // the handler compares the principals
 		return nil
 	case *wire.PrepareDelete:
 		return c.checkDeletion(q.Name)

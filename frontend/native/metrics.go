@@ -10,7 +10,7 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-// apis has the Kafka API under which each control request is counted. Ping and Session have none.
+// apis has the Kafka API under which each control request is counted. Ping, Session and RenewSession have none.
 var apis = map[wire.Kind]apistats.API{
 	wire.KindAuthenticate:    apistats.SASLAuthenticate,
 	wire.KindMetadata:        apistats.Metadata,

@@ -161,6 +161,7 @@ func FuzzRequests(f *testing.F) {
 		wire.KindCommitV2:    withEpochs, wire.KindCommittedV2: withEpochs,
 		wire.KindPrepareDelete: &wire.PrepareDelete{Name: "t"}, wire.KindDeleteTopic: &wire.DeleteTopic{Name: "t", ID: p.Topic}, // deletion is disabled
 		wire.KindGroupSession:  &wire.DescribeGroup{Group: "g"},
+		wire.KindRenewSession:  &wire.RenewSession{},
 		wire.KindDescribeGroup: &wire.DescribeGroup{Group: "g"},
 	} {
 		if m != nil {

@@ -9,6 +9,7 @@ package native
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"ringlog/broker"
@@ -44,6 +45,7 @@ type Protocol struct {
 	log        *ratelog.Logger
 	watchers   watchers
 	subscribed atomic.Int64 // partitions counted against subscribedMax
+	renewable  sync.Map     // session key → *session
 }
 
 // New returns the protocol.

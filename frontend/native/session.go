@@ -48,6 +48,9 @@ type session struct {
 	queue    queueLocks
 	progress progress
 
+	keyOnce sync.Once
+	key     [16]byte // for RenewSession
+
 	unreadNotices atomic.Int32 // Throttled frames
 }
 

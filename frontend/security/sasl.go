@@ -139,11 +139,32 @@ func (s *Session) establish(result step) (lifetime time.Duration, err error) {
 	if s.deadline != nil {
 		s.deadline.Stop()
 	}
+	s.setLogin(id)
+	return s.Remaining(), nil
+}
+
+// setLogin REQUIRES s.mu.
+func (s *Session) setLogin(id *identity) {
 	s.identity.Store(id)
 	if s.conn != nil {
 		s.revocation.Follow(s, s.conn.Close)
 	}
-	return s.Remaining(), nil
+}
+
+// RenewFrom gives s the login of another connection, which must have the same listener and principal. It reports false
+// if they differ, or if s could not log in again itself. REQUIRES: both have logged in.
+func (s *Session) RenewFrom(other *Session) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := other.who()
+	if s.listener != other.listener || s.principal() != id.principal || s.checkIdentity(true) != nil {
+		return false
+	}
+	s.setLogin(id)
+	if id.token != "" {
+		s.tokenWatch.Do(s.watchToken)
+	}
+	return true
 }
 
 // Remaining returns how long the session still lasts, at least a millisecond, or 0 if it does not expire.

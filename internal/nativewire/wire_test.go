@@ -28,7 +28,7 @@ var vectors = []Message{
 	&FindCoordinator{0, "g"}, &Heartbeat{member, 1000, []string{"t"}, []Partition{partition}},
 	&Assignment{3, 5000, []Partition{partition}}, &GroupOffsets{member, positions},
 	&TxnCommit{Transaction{"x", Producer{5, 1}}, GroupOffsets{member, []Position{}}}, &EndTxn{Transaction{"x", Producer{5, 1}}, 1},
-	&Session{60000}, &CreateTopicV2{CreateTopic{"t", 0, 3, -1, []Config{}}, topicID},
+	&Session{60000, topicID}, &RenewSession{topicID}, &CreateTopicV2{CreateTopic{"t", 0, 3, -1, []Config{}}, topicID},
 	&Throttled{1500}, &Progress{10000},
 	&PrepareDelete{"t"}, &DeleteTopic{"t", topicID}, &DescribeGroup{"g"},
 	&Group{9, "consumer", "Stable", []GroupMember{{"m", "i", "app", "/h", []Partition{partition}}}, []GroupTopic{{"t", topicID, []int64{-1, 42}}}},

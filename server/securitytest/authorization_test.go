@@ -224,6 +224,7 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindDescribeGroup, &wire.DescribeGroup{}, rights{group: meta.OpDescribe}, 0},
 		{wire.KindCreateTopicV2, &wire.CreateTopicV2{}, rights{topic: meta.OpCreate}, 0},
 		{wire.KindSession, &wire.Empty{}, rights{}, 0},
+		{wire.KindRenewSession, &wire.RenewSession{}, rights{}, 0},
 		{wire.KindProgress, &wire.Progress{TimeoutMillis: 1000}, rights{}, 0},
 		{wire.KindPrepareDelete, &wire.PrepareDelete{}, rights{topic: meta.OpDelete}, 0},
 		{wire.KindDeleteTopic, &wire.DeleteTopic{}, rights{topic: meta.OpDelete}, 0}, // last, because it deletes the topic

@@ -3,6 +3,7 @@ package securitytest
 import (
 	"crypto/ed25519"
 	"encoding/json"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,18 +20,21 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/auth/securedial"
 	wire "ringlog/internal/nativewire"
 )
 
-// nativeConn is a connection on which alice has logged in.
+// nativeConn is a connection on which a user has logged in.
 type nativeConn struct {
 	net.Conn
 	f *fixture
 }
 
-func (f *fixture) connectAlice() nativeConn {
-	conn := must(f.as("alice").Native(new(net.Dialer).DialContext)(f.ctx, "tcp", f.server.NativeAddr()))
+func (f *fixture) connectAlice() nativeConn { return f.connectNative(f.as("alice")) }
+
+func (f *fixture) connectNative(config clientauth.Config) nativeConn {
+	conn := must(config.Native(new(net.Dialer).DialContext)(f.ctx, "tcp", f.server.NativeAddr()))
 	f.Cleanup(func() { _ = conn.Close() })
 	check(conn.SetDeadline(time.Now().Add(devcluster.Timeout)))
 	must(conn.Write(nativeHello("")))
@@ -163,5 +167,44 @@ func TestLoginDoesNotOutlastItsPassword(t *testing.T) {
 	})
 	if err == nil || err == wire.CodeAuthentication {
 		t.Errorf("got error %v, want a disconnect, after which clients retry", err)
+	}
+}
+
+func TestSessionIsRenewedFromAnotherConnection(t *testing.T) {
+	t.Parallel()
+	f := start(t, enableTokens, "connections.max.reauth.ms=10h")
+	owner := kadm.NewClient(f.client(f.sasl, f.as("alice")))
+	token := must(owner.CreateDelegationToken(f.ctx, kadm.CreateDelegationToken{MaxLifetime: 3 * time.Hour}))
+	withPassword, delegated := f.as("alice"), withToken(f.as("alice"), token)
+	conn := f.connectNative(delegated)
+	var session wire.Session
+	check(conn.call(wire.KindSession, &wire.Empty{}, &session))
+	for _, row := range []struct {
+		label    string
+		login    clientauth.Config
+		key      [16]byte
+		want     error
+		lifetime time.Duration
+	}{
+		{"another user", f.as("admin"), session.Key, wire.CodeInvalidRequest, 3 * time.Hour},
+		{"another key", withPassword, [16]byte{}, wire.CodeInvalidRequest, 3 * time.Hour},
+		{"a password", withPassword, session.Key, nil, 10 * time.Hour},
+		{"a token", delegated, session.Key, nil, 3 * time.Hour},
+	} {
+		side := f.connectNative(row.login)
+		var renewed wire.Session
+		err := side.call(wire.KindRenewSession, &wire.RenewSession{Key: row.key}, &renewed)
+		check(side.Close())
+		if got := must(conn.remaining()); err != row.want || err == nil && renewed.Key != session.Key || got.Round(time.Hour) != row.lifetime {
+			t.Errorf("%s: got error %v and a session of %v, want %v and %v", row.label, err, got, row.want, row.lifetime)
+		}
+	}
+
+	idle := f.connectNative(withPassword)
+	check(idle.call(wire.KindSession, &wire.Empty{}, &session))
+	check(conn.call(wire.KindRenewSession, &wire.RenewSession{Key: session.Key}, &session))
+	must(owner.ExpireDelegationToken(f.ctx, token.HMAC, -time.Millisecond))
+	if _, err := idle.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("a connection outlives the token that renewed its session: %v", err)
 	}
 }
