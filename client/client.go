@@ -116,7 +116,7 @@ type Client struct {
 }
 
 // Dial connects to a cluster. It tries config.Brokers in order, passes one that is silent for a second, and fails if
-// none responds.
+// none responds within RetryTimeout.
 func Dial(ctx context.Context, config Config) (*Client, error) {
 	if err := config.check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
@@ -133,25 +133,38 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)
 	c.metadata.init(c.conns, config.Brokers)
-	var err, rejected error
-	for _, address := range config.Brokers {
-		if err = c.metadata.refreshFrom(ctx, address); err == nil {
-			c.running.Go(func() { c.metadata.run(c.ctx) })
-			first := rand.IntN(1 << 20) // spreads the clients over the brokers
-			for i := range watchedBrokers {
-				c.running.Go(func() { c.metadata.watchBroker(c.ctx, first+i) })
-			}
-			return c, nil
-		}
-		switch { // on later connections these are retried, as credentials may be rotating
-		case errors.Is(err, errLoginRequired):
+	if err := c.loadFromSeeds(ctx); err != nil {
+		c.Close()
+		return nil, err
+	}
+	c.running.Go(func() { c.metadata.run(c.ctx) })
+	first := rand.IntN(1 << 20) // spreads the clients over the brokers
+	for i := range watchedBrokers {
+		c.running.Go(func() { c.metadata.watchBroker(c.ctx, first+i) })
+	}
+	return c, nil
+}
+
+// loadFromSeeds gets the first metadata.
+func (c *Client) loadFromSeeds(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, c.config.RetryTimeout, ErrTimeout)
+	defer cancel()
+	var last, rejected error
+	for _, address := range c.config.Brokers {
+		switch err := c.metadata.refreshFrom(ctx, address); {
+		case err == nil:
+			return nil
+		case errors.Is(err, errLoginRequired): // on later connections these are retried, as credentials may be rotating
 			rejected = errLoginRequired
 		case errors.Is(err, ErrAuthentication):
 			rejected = ErrAuthentication
+		case ctx.Err() != nil:
+			return cmp.Or(rejected, withLastError(fmt.Errorf("%w: no metadata from %s", context.Cause(ctx), address), last))
+		default:
+			last = err
 		}
 	}
-	c.Close()
-	return nil, cmp.Or(rejected, err)
+	return cmp.Or(rejected, last)
 }
 
 // retry calls attempt until it succeeds, fails permanently, or the time is up.

@@ -20,6 +20,7 @@ func TestClose(t *testing.T) {
 		"stores": closeStores, "outage": closeInOutage, "from a callback": closeFromCallback, "concurrently": closeConcurrently,
 		"aborts": closeAborts, "hanging callback": hangingCallback, "panicking callback": panickingCallback,
 		"hanging dialer": hangingDialer, "readers first": closeReadersFirst, "during Flush": closeDuringFlush,
+		"unconfirmed records": closeWithUnconfirmedRecords,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -84,6 +85,32 @@ func closeInOutage(n *fakeNetwork, c *Client) {
 	n.wantCount("RecordsFailed", c.Stats().RecordsFailed, 17)
 	for range 2 {
 		n.wantErr(p.Close(n.t.Context()), ErrClosed, "10 unacknowledged")
+	}
+}
+
+func closeWithUnconfirmedRecords(n *fakeNetwork, _ *Client) {
+	c := n.connect(n.t, Config{RetryTimeout: time.Second})
+	p := n.producer(c, ProducerConfig{Acks: AcksNone, DeliveryTimeout: time.Second})
+	n.send(p, 1, nil)
+	n.check(p.Flush(n.t.Context()))
+	n.cutUp.Store(true)
+	n.within(2*time.Second, func() { n.wantErr(p.Close(n.t.Context()), ErrTimeout, "may not have arrived") })
+}
+
+// Close waits for the connections in any order, and must report one that breaks before its turn.
+func TestCloseReportsEachBrokenConnection(t *testing.T) {
+	for range 20 {
+		synctest.Test(t, func(t *testing.T) {
+			n := &fakeNetwork{shared: true, bytesPerSecond: 10_000}
+			p := n.producer(n.connect(t, Config{}), ProducerConfig{Acks: AcksNone, ManualPartition: true})
+			for partition := range int32(2) {
+				n.check(p.ProduceAsync(t.Context(), Record{Topic: "t", Partition: partition, Value: make([]byte, 20_000)}, nil))
+			}
+			n.check(p.Flush(t.Context()))
+			toA, _ := p.conns.get("a")
+			time.AfterFunc(time.Second, func() { toA.fail(net.ErrClosed) })
+			n.wantErr(p.Close(t.Context()), ErrUnavailable, "may not have arrived")
+		})
 	}
 }
 

@@ -34,6 +34,17 @@ func TestDialPassesSilentSeeds(t *testing.T) {
 	})
 }
 
+func TestDialKeepsRetryTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNetwork{t: t}
+		n.cutDown.Store(true)
+		n.within(time.Second, func() {
+			_, err := Dial(t.Context(), Config{Brokers: []string{"a"}, DialContext: n.dial, RetryTimeout: time.Second})
+			n.wantErr(err, ErrTimeout, "no metadata from a")
+		})
+	})
+}
+
 func TestSilentMetadataSourceIsReplaced(t *testing.T) {
 	for name, call := range map[string]func(context.Context, *Client) error{
 		"metadata": func(ctx context.Context, c *Client) error { return c.metadata.loadTopic(ctx, "t") },

@@ -124,15 +124,14 @@ func (c *conn) detach(p *partition) (writing, unsent []*batch) {
 	return writing, unsent
 }
 
-// awaitRead waits until the brokers have read all that was sent, because closing a socket can discard it.
+// awaitRead waits until the brokers have read all that was sent, because closing a socket can discard it. A connection
+// that fails while it waits for another one counts too.
 func (p *pool) awaitRead(ctx context.Context) (err error) {
 	p.mu.Lock()
-	conns := slices.Collect(maps.Values(p.conns))
+	conns := slices.DeleteFunc(slices.Collect(maps.Values(p.conns)), (*conn).failed)
 	p.mu.Unlock()
 	for _, c := range conns {
-		if !c.failed() {
-			err = cmp.Or(err, c.call(ctx, wire.KindPing, &wire.Empty{}, &wire.Empty{}))
-		}
+		err = cmp.Or(err, c.call(ctx, wire.KindPing, &wire.Empty{}, &wire.Empty{}))
 	}
 	return err
 }

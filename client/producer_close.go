@@ -125,13 +125,17 @@ func (p *Producer) finishSending(ctx context.Context, ifAborted error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(p.ctx, func() { cancel(ErrClosed) })()
+	// The records have DeliveryTimeout, and the brokers' confirmation that they have read them has RetryTimeout more.
+	due := time.Now().Add(p.config.DeliveryTimeout).Add(p.client.config.RetryTimeout)
+	confirming, stop := context.WithDeadlineCause(ctx, due, ErrTimeout)
+	defer stop()
 	var err error
 	select {
 	case <-p.drained:
 	case <-ctx.Done():
 	}
 	if p.config.Acks == AcksNone {
-		if err = p.conns.awaitRead(ctx); err != nil {
+		if err = p.conns.awaitRead(confirming); err != nil {
 			err = fmt.Errorf("records sent with AcksNone may not have arrived: %w", err)
 		}
 	}
