@@ -260,6 +260,9 @@ func (s *Consumer) poll(ctx context.Context) ([]Record, error) {
 			if err := cmp.Or(s.reconcile(ctx), context.Cause(s.open), s.followTransaction()); err != nil {
 				return nil, err
 			}
+			if s.member != nil && len(s.errs) == 0 && s.member.losesPartitions() { // during a slow callback
+				continue
+			}
 		}
 		if len(s.errs) > 0 {
 			err := errors.Join(s.errs...)

@@ -145,6 +145,9 @@ func (s *Consumer) announceAssigned(polling context.Context) error {
 	if len(fresh) == 0 || len(s.errs) > 0 || time.Now().Before(s.announceAt) {
 		return nil
 	}
+	if s.member.losesPartitions() { // as after a slow OnRevoked; the next reconcile revokes them first
+		return nil
+	}
 	return s.inPoll(polling, func(ctx context.Context) error {
 		return s.runCallback(ctx, "OnAssigned", s.config.OnAssigned, fresh, func(err error) {
 			for _, c := range fresh {

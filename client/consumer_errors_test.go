@@ -27,6 +27,8 @@ type faultyBroker struct {
 	committed     atomic.Int64 // in partition 0
 	listings      atomic.Int64 // ListOffsets requests
 	commitDelay   time.Duration
+	denied        atomic.Bool     // the metadata hides the topic
+	onRequest     func(wire.Kind) // optional
 }
 
 func (b *faultyBroker) dial(context.Context, string, string) (net.Conn, error) {
@@ -51,6 +53,9 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 	var response wire.Message = &wire.Empty{}
 	header := wire.Header{Kind: request.Kind, ID: request.ID}
 	b.requests.Add(1)
+	if b.onRequest != nil {
+		b.onRequest(request.Kind)
+	}
 	switch request.Kind {
 	case wire.KindPing:
 		b.requests.Add(-1)
@@ -59,7 +64,11 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 	case wire.KindHello:
 		response = &wire.Welcome{Version: wire.Version}
 	case wire.KindMetadata:
-		response = &wire.Metadata{ClusterID: "c", Index: 1, Brokers: []wire.Broker{{ID: 1, Address: "a"}}, Topics: []wire.Topic{{Name: "t", Leaders: []int32{1, 1}}}}
+		topic := wire.Topic{Name: "t", Leaders: []int32{1, 1}}
+		if b.denied.Load() {
+			topic = wire.Topic{Name: "t", Code: wire.CodeDenied}
+		}
+		response = &wire.Metadata{ClusterID: "c", Index: 1, Brokers: []wire.Broker{{ID: 1, Address: "a"}}, Topics: []wire.Topic{topic}}
 	case wire.KindFindCoordinator:
 		response = &wire.Broker{ID: 1, Address: "a"}
 	case wire.KindHeartbeat, wire.KindHeartbeatV2:

@@ -84,6 +84,13 @@ func (m *member) claim() assignmentUpdate {
 	return update
 }
 
+// losesPartitions reports whether the next claim will take partitions away.
+func (m *member) losesPartitions() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(union(m.owned, m.target)) > len(m.target)
+}
+
 func (m *member) acknowledge(update assignmentUpdate) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
