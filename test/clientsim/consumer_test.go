@@ -16,6 +16,7 @@ import (
 type receiver struct {
 	*actor
 	name     string
+	created  time.Time
 	consumer *client.Consumer
 	config   client.ConsumerConfig
 	// pollTimeout is the deadline of each Poll, or 0.
@@ -45,7 +46,7 @@ func (a *actor) consumerConfig(topics ...string) client.ConsumerConfig {
 
 // newReceiver tries until it succeeds. It returns nil if the actor has to stop.
 func (a *actor) newReceiver(config client.ConsumerConfig) *receiver {
-	c := &receiver{actor: a, name: a.nextName(), config: config, callbacks: new(atomic.Int64)}
+	c := &receiver{actor: a, name: a.nextName(), created: time.Now(), config: config, callbacks: new(atomic.Int64)}
 	c.pollTimeout = pick(a.dice, 100*time.Millisecond, time.Second, 5*time.Second, 5*time.Second)
 	for ; a.active(); pause(a.ctx, time.Second) {
 		err := a.call("NewConsumer", 4*a.config.RetryTimeout, func(ctx context.Context) (err error) {

@@ -248,6 +248,7 @@ func (w *world) recreateTopic(r dice) {
 		deleted, err := w.cluster.any().DeleteTopics(context.Background(), []meta.TopicID{topic.ID})
 		w.must(err)
 		w.must(deleted[0].Err)
+		w.owners.deletions.Store(topic.Name, time.Now())
 		if atOnce {
 			w.createTopic(topic.Name, partitions)
 		}

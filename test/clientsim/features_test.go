@@ -56,15 +56,33 @@ func (a *actor) addPartitioner(config *client.ProducerConfig) {
 // failInCallback is the end of a producer's callback that has a bug.
 func failInCallback() { panic(errPanicked) }
 
-func (o *owners) assign(member string, partitions []client.TopicPartition) {
+// owners has the member whose OnAssigned has run last for each partition.
+type owners struct {
+	byPartition sync.Map    // of owner
+	deletions   sync.Map    // the time of the last one, by topic
+	unknown     atomic.Bool // a cluster was replaced, so two coordinators may have given out a partition
+}
+
+type owner struct {
+	name    string
+	created time.Time
+}
+
+func (o *owners) assign(m *member, partitions []client.TopicPartition) {
 	for _, p := range partitions {
-		o.byPartition.Store(p, member)
+		o.byPartition.Store(p, owner{m.name, m.created})
 	}
 }
 
+// check leaves out a member that is older than the topic, for which the name may still mean the one that was deleted.
 func (o *owners) check(m *member, d delivery) {
-	if owner, _ := o.byPartition.Load(d.TopicPartition); owner != m.name && !o.unknown.Load() && m.closing.Load() == nil {
-		m.world.failf("two owners", "%s got a record of %v, which has since been assigned to %v", m.name, d.TopicPartition, owner)
+	stored, _ := o.byPartition.Load(d.TopicPartition)
+	last, _ := stored.(owner)
+	if deleted, ok := o.deletions.Load(d.Topic); ok && !earliest(m.created, last.created).After(deleted.(time.Time)) {
+		return
+	}
+	if last.name != m.name && !o.unknown.Load() && m.closing.Load() == nil {
+		m.world.failf("two owners", "%s got a record of %v, which has since been assigned to %v", m.name, d.TopicPartition, last.name)
 	}
 }
 
@@ -89,7 +107,7 @@ func (m *member) addOnAssigned(config *client.ConsumerConfig) {
 	config.OnAssigned = func(_ context.Context, _ *client.Consumer, partitions []client.TopicPartition) {
 		defer m.enterCallback()()
 		m.world.logf("%s is assigned %v", m.name, partitions)
-		m.world.owners.assign(m.name, partitions)
+		m.world.owners.assign(m, partitions)
 		m.misbehave("OnAssigned")
 		mark(partitions, true)
 	}

@@ -7,8 +7,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"ringlog/client"
@@ -25,12 +23,6 @@ type member struct {
 	finished   map[client.TopicPartition]int64
 	checkOwned func([]delivery) // optional
 	journal    *journal         // optional
-}
-
-// owners has the member whose OnAssigned has run last for each partition.
-type owners struct {
-	byPartition sync.Map
-	unknown     atomic.Bool // a cluster was replaced, so two coordinators may have given out a partition
 }
 
 func groupMemberRole(p *process, name string) role {

@@ -63,9 +63,6 @@ func newProcess(w *world, name string) *process {
 	}
 	p.burstBytes.Store(pick[int64](r, 0, 20<<10, 20<<10, 300<<10))
 	for d := range p.host.links {
-		if direction(d) == down && w.hasShortSessions() { // the manual's limit: a login would wait too long behind the records
-			continue
-		}
 		if r.chance(20) || w.routine && direction(d) == up && r.chance(30) {
 			p.host.links[d].bytesPerSecond = pick(r, 16<<10, 16<<10, 64<<10)
 			p.burstBytes.Store(300 << 10)
@@ -155,7 +152,7 @@ func (p *process) dial(ctx context.Context) (*run, func()) {
 		config.SASL = credentials.AsMechanism()
 	}
 	a := &actor{run: r, name: p.name, dice: p.dice}
-	_ = a.call("Dial", time.Duration(2*len(config.Brokers))*config.BrokerTimeout+config.RetryTimeout, func(ctx context.Context) (err error) {
+	_ = a.call("Dial", config.RetryTimeout, func(ctx context.Context) (err error) {
 		r.client, err = client.Dial(ctx, config)
 		return err
 	})
