@@ -65,7 +65,9 @@ type cluster struct {
 	nodes        [nodesMax]atomic.Pointer[node] // nil while down
 	tamperings   tamperings
 	lowerLimit   atomic.Int64 // the max.message.bytes that bulkTopic gets with the first larger request, or 0
-	requests     gate         // holds back the requests of all clients
+	delaysLeaves bool
+	lookupTrap   atomic.Pointer[lookupTrap]
+	requests     gate // holds back the requests of all clients
 
 	mu        sync.Mutex
 	image     *meta.Image

@@ -266,7 +266,7 @@ func (c *receiver) readDirectly(trails map[client.TopicPartition]trail, seen map
 			partition := pick(c.dice, assigned...)
 			offset := c.dice.Int64N(c.consumer.Offsets()[partition] + 1)
 			if c.errs() {
-				offset = 1 << 40
+				offset = pastTheEnd
 			}
 			if c.seek(partition, client.AtOffset(offset)) == nil {
 				l.locked(func() { trails[partition] = append(trails[partition], trailStep{seek: &offset}) })

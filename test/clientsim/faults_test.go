@@ -13,6 +13,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )
 
@@ -52,6 +53,9 @@ func (w *world) injectFaults(r dice, length time.Duration) {
 		for i := range r.IntN(3) {
 			network.Go(func() { w.tamper(w.dice(fmt.Sprint("tampering", i)), length) })
 		}
+	}
+	if w.hasTail {
+		w.disturbFirstLookup(w.dice("first lookup"))
 	}
 	for range r.IntN(5) {
 		if <-time.After(r.between(0, length)); time.Now().Before(end) {
@@ -98,6 +102,15 @@ func (w *world) disturbNetwork(r dice, within time.Duration) {
 	apply(-1, r.chance(30))
 }
 
+func (p *process) silenceDownlink(count int) {
+	p.world.logf("network: silent down for %s: %+d", p.name, count)
+	p.host.change(func() {
+		for i := range p.host.routes {
+			p.host.routes[i].disturb("silent down", count, 0)
+		}
+	})
+}
+
 func (r *route) disturb(kind string, count int, extraLatency time.Duration) {
 	switch kind {
 	case "silent up":
@@ -137,8 +150,49 @@ func (w *world) moveLeaders(r dice) {
 	w.cluster.commit(meta.ElectLeaders{Elections: elections})
 }
 
-func (w *world) addPartition(r dice) {
-	topic, _ := w.cluster.current().Topic(pick(r, topics...))
+// lookupTrap holds back a request for a group's offsets until it gets its effect.
+type lookupTrap struct {
+	sprung chan struct{}
+	effect chan effect
+}
+
+// disturbFirstLookup changes eventsTopic while a NewConsumer is likely to be storing its start.
+func (w *world) disturbFirstLookup(r dice) {
+	trap := &lookupTrap{make(chan struct{}), make(chan effect, 1)}
+	w.cluster.lookupTrap.Store(trap)
+	select {
+	case <-trap.sprung:
+	case <-time.After(3 * time.Second):
+		if w.cluster.lookupTrap.Swap(nil) != nil {
+			return
+		}
+	}
+	if w.routine || w.security == nil {
+		w.addPartitionTo(eventsTopic)
+		trap.effect <- noEffect
+		return
+	}
+	defer w.deny(meta.ACLPattern{Resource: meta.ACLTopic, Name: eventsTopic})()
+	trap.effect <- rejectRequest // so that the client loads metadata before it goes on
+	<-time.After(r.between(time.Second, 3*time.Second))
+}
+
+func (c *cluster) meetLookup(h wire.Header) effect {
+	if h.Kind != wire.KindCommittedV2 {
+		return noEffect
+	}
+	trap := c.lookupTrap.Swap(nil)
+	if trap == nil {
+		return noEffect
+	}
+	close(trap.sprung)
+	return <-trap.effect
+}
+
+func (w *world) addPartition(r dice) { w.addPartitionTo(pick(r, topics...)) }
+
+func (w *world) addPartitionTo(name string) {
+	topic, _ := w.cluster.current().Topic(name)
 	w.logf("cluster: %s gets a partition", topic.Name)
 	errs, err := w.cluster.any().CreatePartitions(context.Background(), []broker.PartitionsSpec{{Name: topic.Name, Count: int32(len(topic.Partitions) + 1)}}, false)
 	w.must(err)
@@ -295,14 +349,19 @@ func (w *world) deleteRecords(r dice) {
 // deleteGroups removes the groups that have no members now, with their offsets.
 func (w *world) deleteGroups(dice) {
 	for _, name := range []string{readersGroup, pipelineGroup, queueGroup} {
-		for i := range w.cluster.size {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			deleted, err := broker.AwaitGroup[*group.Deleted](ctx, w.cluster.nodes[i].Load().StartAskGroup(name, &group.Delete{GroupID: name}))
-			cancel()
-			if err == nil && deleted.Err == nil {
-				w.logf("cluster: group %s is deleted", name)
-				w.ledger.noteLostOffsets(name)
-			}
+		w.deleteGroup(name)
+	}
+}
+
+// deleteGroup REQUIRES that all brokers run.
+func (w *world) deleteGroup(name string) {
+	for i := range w.cluster.size {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		deleted, err := broker.AwaitGroup[*group.Deleted](ctx, w.cluster.nodes[i].Load().StartAskGroup(name, &group.Delete{GroupID: name}))
+		cancel()
+		if err == nil && deleted.Err == nil {
+			w.logf("cluster: group %s is deleted", name)
+			w.ledger.noteLostOffsets(name)
 		}
 	}
 }

@@ -130,7 +130,21 @@ func (m *member) step() bool {
 		_ = m.seek(pick(r, assigned...), client.Earliest())
 	case choice < 4:
 		return false
+	case choice < 10 && len(assigned) > 0 && m.errs():
+		return m.passTheEnd(pick(r, assigned...))
 	}
+	return true
+}
+
+// passTheEnd tries to commit an offset past the end, directly or by closing after a Seek. It reports whether the
+// program keeps the consumer.
+func (m *member) passTheEnd(partition client.TopicPartition) bool {
+	if m.dice.chance(50) {
+		return m.seek(partition, client.AtOffset(pastTheEnd)) != nil
+	}
+	_ = m.call("CommitOffsets past the end", m.run.config.RetryTimeout, func(ctx context.Context) error {
+		return m.consumer.CommitOffsets(ctx, map[client.TopicPartition]int64{partition: pastTheEnd})
+	})
 	return true
 }
 
@@ -241,10 +255,11 @@ func (j *journal) write() {
 
 // tailRole has a group of its own that starts at Latest(). It must get each record that is sent after its first NewConsumer.
 // In a recreated topic the group may have no offset, and cannot get one while it has a member that failed to leave. So
-// each later NewConsumer counts as the first.
+// each later NewConsumer counts as the first. The same goes for a group that was deleted.
 func tailRole(p *process, name string) role {
 	l := &p.world.ledger
-	first, got := math.MaxInt, map[*send]bool{}
+	first, got, deleted := math.MaxInt, map[*send]bool{}, false
+	p.world.hasTail = true
 	p.world.goals.add(consuming, func() (missing string) {
 		l.locked(func() {
 			has := func(_ *partitionLog, s *stored) bool { return s.id < first || got[s.send] }
@@ -258,20 +273,28 @@ func tailRole(p *process, name string) role {
 		for a.active() {
 			config := a.consumerConfig(eventsTopic)
 			config.Group, config.Start = name, client.Latest()
+			stalls := a.world.routine && a.dice.chance(30)
+			if stalls {
+				config.MaxPollInterval = 5 * time.Second
+			}
 			c := a.newReceiver(config)
 			if c == nil {
 				return
 			}
 			polls := first != math.MaxInt || a.dice.chance(50)
 			l.locked(func() {
-				if first == math.MaxInt || l.creations > len(topics) {
+				if first == math.MaxInt || l.creations > len(topics) || deleted {
 					first = len(l.sends)
 				}
 			})
 			if !polls { // so only NewConsumer can have stored the start
 				a.think(20 * time.Second)
 			}
-			for polls && a.active() && (a.world.calm.Load() || !a.dice.chance(10)) {
+			for kept := false; polls && a.active() && (a.world.calm.Load() || kept || !a.dice.chance(10)); {
+				if stalls && !kept && a.dice.chance(30) && pause(a.ctx, 2*config.MaxPollInterval) { // the member has left
+					deleted, kept = true, true // only this consumer still knows the offsets
+					a.world.deleteGroup(name)
+				}
 				deliveries, _ := c.poll()
 				l.locked(func() {
 					for _, d := range deliveries {

@@ -92,27 +92,6 @@ func (m *manners) noteFutile() {
 	}
 }
 
-// requestOrder has the arrival of the last heartbeat and the last commit on one connection. A broker serves requests
-// concurrently, so a member has to wait for the response to either before it sends the next of that kind.
-type requestOrder struct{ heartbeat, commit time.Time }
-
-// check leaves out seeds with outages, which can hold a request back until the client has given it up.
-func (o *requestOrder) check(p *process, kind wire.Kind) {
-	var last *time.Time
-	switch {
-	case kind == wire.KindHeartbeat || kind == wire.KindHeartbeatV2 || kind == wire.KindQueueHeartbeat:
-		last = &o.heartbeat
-	case kind == wire.KindCommitV2 && !o.heartbeat.IsZero(): // the connection is a member's own
-		last = &o.commit
-	default:
-		return
-	}
-	if p.world.routine && time.Since(*last) < 2*p.latency {
-		p.world.failf("overtaking", "%s sent a request of kind %v before it had the response to the last one", p.name, kind)
-	}
-	*last = time.Now()
-}
-
 // checkConnectionsLasted is for a client that has had no reason to give up a connection, however narrow its link.
 func (r *run) checkConnectionsLasted() {
 	if !r.world.routine || r.world.ledger.leadersChanged.Load() || slices.Contains(r.config.Brokers, misspelledBroker) {

@@ -38,7 +38,9 @@ type route struct {
 // link is one direction of a host's access to the network.
 type link struct {
 	bytesPerSecond int // 0 is unlimited
-	busyUntil      time.Time
+	// deepQueue makes the bytes of all connections wait in one line instead of taking turns.
+	deepQueue bool
+	busyUntil time.Time
 }
 
 // host is a machine that runs a program. Its lock also guards its connections.
@@ -55,6 +57,10 @@ func newHost(sendBufferBytes int) *host {
 	h := &host{sendBufferBytes: sendBufferBytes, connections: map[*connection]struct{}{}}
 	h.changed = sync.NewCond(h)
 	return h
+}
+
+func (h *host) isNarrow() bool {
+	return h.links[up].bytesPerSecond > 0 || h.links[down].bytesPerSecond > 0
 }
 
 // change alters links or routes, and wakes all who wait for them.
@@ -142,15 +148,18 @@ func (c *connection) carry(d direction) {
 			continue
 		}
 		size := min(len(f.unsent), receiveWindowBytes)
+		sent := time.Now()
 		if rate := link.bytesPerSecond; rate > 0 {
 			size = min(size, rate/segmentsPerSecond)
-			link.busyUntil = latest(link.busyUntil, time.Now()).Add(time.Duration(size) * time.Second / time.Duration(rate))
-			sent := link.busyUntil
-			h.Unlock()
-			<-time.After(time.Until(sent))
-			h.Lock()
+			sent = latest(link.busyUntil, sent).Add(time.Duration(size) * time.Second / time.Duration(rate))
+			link.busyUntil = sent
+			if !link.deepQueue {
+				h.Unlock()
+				<-time.After(time.Until(sent))
+				h.Lock()
+			}
 		}
-		next := segment{arrival: time.Now().Add(route.latency)}
+		next := segment{arrival: sent.Add(route.latency)}
 		if size > 0 {
 			next.data, f.unsent = f.unsent[:size:size], f.unsent[size:]
 		}

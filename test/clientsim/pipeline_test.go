@@ -223,6 +223,7 @@ func (x *pipeline) rewind() bool {
 var pipelineMistakes = []string{
 	"aborts alone", "aborts alone", "closes its producer", "closes its producer", "drops its producer", "drops its producer",
 	"gives up a commit", "gives up a commit", "gives up a commit", "commits what it has aborted", "replaces its consumer", "dawdles",
+	"seeks past the end",
 }
 
 // makeMistake mostly loses the open transaction without telling the consumer. It reports whether the program commits next.
@@ -258,6 +259,12 @@ func (x *pipeline) makeMistake() bool {
 	case "replaces its consumer": // the transaction keeps the outputs, and the group reads their inputs again
 		x.batch = nil
 		x.closeConsumer()
+		return false
+	case "seeks past the end": // which the commit must reject; the next Poll would begin again at the start
+		if len(lost) > 0 && x.in.seek(lost[0].TopicPartition, client.AtOffset(pastTheEnd)) == nil {
+			_ = x.commit()
+		}
+		x.closeBoth()
 		return false
 	case "dawdles":
 		x.think(2 * time.Minute)

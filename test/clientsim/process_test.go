@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -17,7 +18,6 @@ import (
 	"time"
 
 	"ringlog/client"
-	wire "ringlog/internal/nativewire"
 )
 
 const (
@@ -78,6 +78,9 @@ func newProcess(w *world, name string) *process {
 		p.config.RetryTimeout, p.config.BrokerTimeout = pick(r, 5*time.Second, time.Minute), pick(r, 2*time.Second, 20*time.Second)
 	}
 	p.config.Logger = w.logger(name)
+	if p.careless > 0 {
+		p.config.Logger = slog.New(stallingHandler{p.config.Logger.Handler()})
+	}
 	if r.chance(30) {
 		p.addHooks()
 	}
@@ -93,9 +96,21 @@ func newProcess(w *world, name string) *process {
 	return p
 }
 
+// stallingHandler hangs on the warnings of Client.Close, as a handler does whose pipe is full.
+type stallingHandler struct{ slog.Handler }
+
+func (h stallingHandler) Handle(ctx context.Context, r slog.Record) error {
+	err := h.Handler.Handle(ctx, r)
+	if strings.HasPrefix(r.Message, "closing the client") {
+		<-time.After(2 * closeGrace)
+	}
+	return err
+}
+
 // asNewProcess runs a role with a new client on a healthy host.
-func (w *world) asNewProcess(name string, play role) {
+func (w *world) asNewProcess(name string, uplink link, play role) {
 	p := &process{world: w, name: name, dice: w.dice(name), host: newHost(1 << 20), roles: []role{play}}
+	p.host.links[up] = uplink
 	p.config = client.Config{Brokers: []string{addressOf(0)}, RetryTimeout: 30 * time.Second, BrokerTimeout: 10 * time.Second, Logger: w.logger(name)}
 	w.processes = append(slices.Clip(w.processes), p)
 	r, stop := p.dial(context.Background())
@@ -374,11 +389,7 @@ func (m *manners) dial(ctx context.Context, _, address string) (net.Conn, error)
 	}
 	near, far, err := m.process.host.connect(ctx, index)
 	if err == nil {
-		order := new(requestOrder)
-		c := &served{socket: far, onResponse: m.noteResponse, onRequest: func(h wire.Header) {
-			m.noteRequest(h)
-			order.check(m.process, h.Kind)
-		}}
+		c := &served{socket: far, traffic: newTraffic(m)}
 		if n := w.cluster.nodes[index].Load(); n == nil || !n.spawn(func() { n.serve(c) }) {
 			near.update(func() { near.broken = true })
 			err = syscall.ECONNREFUSED

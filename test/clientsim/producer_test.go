@@ -6,11 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"ringlog/admin/drill/history"
 	"ringlog/client"
+	wire "ringlog/internal/nativewire"
 )
 
 // sender is a producer, and what its program has been told about its records.
@@ -249,6 +252,9 @@ func (s *sender) commit(consumers ...*client.Consumer) error {
 func (s *sender) abort(consumers ...*client.Consumer) (usable, committed bool) {
 	what := fmt.Sprintf("AbortTransaction of %d consumers", len(consumers))
 	err := s.call(what, s.endLimit(), func(ctx context.Context) error { return s.producer.AbortTransaction(ctx, consumers...) })
+	if err != nil && strings.HasSuffix(err.Error(), wire.UnknownTransactionalID) && s.txn.outcome != history.Unknown {
+		s.world.failf("wrong error", "%s has the only claim to its id and no commit in doubt, and its abort returned %v", s.origin.name, err)
+	}
 	committed = errors.Is(err, client.ErrAlreadyCommitted)
 	if committed {
 		s.setOutcome(history.Committed)
@@ -299,6 +305,8 @@ func (s *sender) step() bool {
 	switch choice := r.IntN(100); {
 	case choice < 25 && s.host.links[up].bytesPerSecond > 0 && s.burstBytes.Load() >= 200<<10:
 		err = s.burst()
+	case choice < 8 && !s.world.routine && s.txn == nil && s.config.Acks == client.AcksAll && s.config.DeliveryTimeout < time.Minute:
+		s.outliveOlderRecord()
 	case choice < 50:
 		for range 1 + r.IntN(3) {
 			err = cmp.Or(s.produce(s.newSend(eventsTopic, r.IntN(100)), pick(r, waiting, withCallback, withFlush)), err)
@@ -326,6 +334,45 @@ func (s *sender) step() bool {
 	}
 	usable, _ := s.abort()
 	return usable
+}
+
+// outliveOlderRecord hides the responses until a record has expired, but not the next one in its partition. That must
+// not be stored twice, and each Flush that waits for the first must get its failure.
+func (s *sender) outliveOlderRecord() {
+	produce := func(how style) error {
+		next := s.newSend(eventsTopic, 10)
+		next.record.Key = []byte("key")
+		return s.produce(next, how)
+	}
+	if produce(waiting) != nil || s.flush() != nil {
+		return
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	s.silenceDownlink(+1)
+	running.Go(func() {
+		select {
+		case <-time.After(s.config.DeliveryTimeout + 500*time.Millisecond):
+		case <-s.world.calmed:
+		case <-s.ctx.Done():
+		}
+		s.silenceDownlink(-1)
+	})
+	if produce(withFlush) != nil {
+		return
+	}
+	var results [2]error
+	var flushes sync.WaitGroup
+	for i := range results {
+		flushes.Go(func() { results[i] = s.producer.Flush(s.ctx) })
+	}
+	pause(s.ctx, 1500*time.Millisecond)
+	_ = produce(waiting)
+	flushes.Wait()
+	if (results[0] == nil) != (results[1] == nil) && s.active() {
+		s.world.failf("wrong result", "two calls of Flush of %s waited for the same record, and returned %v", s.origin.name, results)
+	}
+	s.settle(errors.Join(results[:]...))
 }
 
 func (s *sender) burst() error {
@@ -366,6 +413,19 @@ func (s *sender) recover() bool {
 		}
 	}
 	return false
+}
+
+// upload fills a deep queue, in which the pings of the client's other connections wait for longer than BrokerTimeout.
+// Only pings can wait that long without harm, so it has a process of its own.
+func (a *actor) upload() {
+	s := a.newSender(client.ProducerConfig{DeliveryTimeout: 2 * time.Minute, Linger: 5 * time.Millisecond})
+	for range 2 {
+		next := s.newSend(outputTopic, 120<<10)
+		next.record.Key = []byte("key")
+		_ = s.produce(next, withFlush)
+	}
+	s.close()
+	a.checkConnectionsLasted()
 }
 
 // writeLastRecords adds a record to each partition that programs read.

@@ -51,12 +51,18 @@ func (w *world) denyAccess(r dice) {
 	if r.chance(30) {
 		pattern = meta.ACLPattern{Resource: meta.ACLGroup, Name: pick(r, readersGroup, pipelineGroup, queueGroup)}
 	}
+	defer w.deny(pattern)()
+	<-time.After(r.between(0, time.Minute))
+}
+
+func (w *world) deny(pattern meta.ACLPattern) (allow func()) {
 	acls := []meta.ACL{{ACLPattern: pattern, Principal: "User:app", Host: "*", Operation: meta.OpAll, Deny: true}}
 	w.logf("cluster: %s is denied", pattern.Name)
 	w.cluster.commit(meta.AlterAccess{AddACLs: acls})
-	<-time.After(r.between(0, time.Minute))
-	w.logf("cluster: %s is allowed again", pattern.Name)
-	w.cluster.commit(meta.AlterAccess{RemoveACLs: acls})
+	return func() {
+		w.logf("cluster: %s is allowed again", pattern.Name)
+		w.cluster.commit(meta.AlterAccess{RemoveACLs: acls})
+	}
 }
 
 func (c *served) PeerCertificate() *x509.Certificate { return nil }

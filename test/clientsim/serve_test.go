@@ -5,6 +5,7 @@ package clientsim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -18,9 +19,9 @@ import (
 // served is the broker's side of a connection. It implements frontend.Conn and frontend.Pusher.
 type served struct {
 	*socket
-	onRequest, onResponse func(wire.Header)
-	tamperings            *tamperings
-	delayed               sync.Map // the ids of the responses that are being held back
+	traffic    *traffic
+	tamperings *tamperings
+	delayed    sync.Map // the ids of the responses that are being held back
 
 	mu      sync.Mutex
 	ready   *sync.Cond
@@ -80,9 +81,10 @@ func (n *node) receive(c *served, session frontend.Session) error {
 		return err
 	}
 	header, _ := wire.ParseHeader(data)
-	c.onRequest(header)
+	c.traffic.noteRequest(header, data[wire.HeaderBytes:])
 	n.lowerBatchLimit(size)
-	switch effect, _ := c.tamperings.choose(header, true); effect {
+	effect, _ := c.tamperings.choose(header, true)
+	switch cmp.Or(n.cluster.meetLookup(header), c.traffic.delayLeave(header, data[wire.HeaderBytes:]), effect) {
 	case damageBatch:
 		data[size-1] ^= 1
 	case rejectRequest:
@@ -118,7 +120,7 @@ func (c *served) send(data []byte) {
 		time.AfterFunc(delay, func() { c.Push(frontend.Reply{Parts: [][]byte{data}}) })
 		return
 	}
-	c.onResponse(header)
+	c.traffic.manners.noteResponse(header)
 	if _, err := c.Write(data); err != nil {
 		c.Close(err)
 	}
@@ -169,6 +171,9 @@ func (t *turn) Complete(reply frontend.Reply) {
 }
 
 func (c *served) Push(reply frontend.Reply) bool {
+	if header, err := wire.ParseHeader(reply.Parts[0]); err == nil && header.Kind == wire.KindRecords {
+		c.traffic.checkClientIsHeard()
+	}
 	return c.unlessStopped(func() { c.pushes = append(c.pushes, reply) })
 }
 

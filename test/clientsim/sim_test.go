@@ -105,6 +105,7 @@ type world struct {
 	calm      atomic.Bool
 	security  security.Settings
 	owners    owners
+	hasTail   bool // some process has tailRole
 	calmed    chan struct{}
 	cluster   cluster
 	ledger    ledger
@@ -131,6 +132,7 @@ func (w *world) run() {
 	if !w.routine && r.chance(20) {
 		w.cluster.idExpiration = 10 * time.Second
 	}
+	w.cluster.delaysLeaves = w.cluster.size == 1 && w.dice("leaves").chance(50)
 	w.logf("%d brokers, routine: %v, security: %v, ids expire after %v", w.cluster.size, w.routine, w.security, w.cluster.idExpiration)
 	w.formatCluster(r, true)
 
@@ -144,6 +146,9 @@ func (w *world) run() {
 		programs.Go(func() { p.live(ctx) })
 	}
 	w.injectFaults(r, r.between(5*time.Second, 60*time.Second))
+	if w.routine && w.cluster.size == 1 && w.dice("uploader").chance(15) {
+		w.asNewProcess("uploader", link{bytesPerSecond: 16 << 10, deepQueue: true}, (*actor).upload)
+	}
 	w.logf("the faults have ended")
 	w.calm.Store(true)
 	close(w.calmed)
@@ -158,7 +163,7 @@ func (w *world) run() {
 	w.ledger.archiveAll()
 	w.ledger.check()
 	if w.routine {
-		w.asNewProcess("inspector", func(a *actor) { w.checkGroupsAreEmpty(a.client) })
+		w.asNewProcess("inspector", link{}, func(a *actor) { w.checkGroupsAreEmpty(a.client) })
 	}
 	w.checkManners()
 	for _, check := range w.atEnd {
@@ -178,7 +183,7 @@ func (w *world) run() {
 func (w *world) awaitRecovery() {
 	deadline := time.Now().Add(recoveryTime)
 	if w.await(deadline, func() string { return w.goals.unmet(producing) }) {
-		w.asNewProcess("last", (*actor).writeLastRecords)
+		w.asNewProcess("last", link{}, (*actor).writeLastRecords)
 		w.await(deadline, func() string {
 			w.ledger.archiveAll()
 			return w.goals.unmet(consuming)
