@@ -27,8 +27,9 @@ type faultyBroker struct {
 	committed     atomic.Int64 // in partition 0
 	listings      atomic.Int64 // ListOffsets requests
 	commitDelay   time.Duration
-	denied        atomic.Bool     // the metadata hides the topic
-	onRequest     func(wire.Kind) // optional
+	denied        atomic.Bool                      // the metadata hides the topic
+	assignment    atomic.Pointer[[]wire.Partition] // partition 0 unless it is set
+	onRequest     func(wire.Kind)                  // optional
 }
 
 func (b *faultyBroker) dial(context.Context, string, string) (net.Conn, error) {
@@ -78,6 +79,9 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 		}
 		header.Code = wire.Code(b.heartbeatCode.Load())
 		response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000, Partitions: []wire.Partition{{}}}
+		if assigned := b.assignment.Load(); assigned != nil {
+			response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000, Partitions: *assigned}
+		}
 		if b.revoking.Load() {
 			response = &wire.Assignment{Epoch: 1, IntervalMillis: 1000}
 		}

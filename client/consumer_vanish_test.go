@@ -1,11 +1,13 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -30,4 +32,34 @@ func TestNewConsumerFailsIfATopicVanishesBeforeItsStartIsStored(t *testing.T) {
 			t.Errorf("got error %v, want ErrDenied", err)
 		}
 	})
+}
+
+// The member reads partition 0. During the callback about the next assignment, it loses all partitions.
+func TestPartitionsThatVanishDuringACallbackAreNotUsed(t *testing.T) {
+	for _, next := range [][]wire.Partition{{{Number: 0}, {Number: 1}}, {{Number: 1}}} {
+		var broker *faultyBroker
+		slow := func(context.Context, *Consumer, []TopicPartition) {
+			if broker.assignment.Load() != nil {
+				broker.revoking.Store(true)
+				<-time.After(2 * heartbeatIntervalMax)
+			}
+		}
+		config := ConsumerConfig{Group: "g", ManualCommit: true, MaxPollRecords: 1, OnRevoked: slow}
+		config.OnAssigned = func(ctx context.Context, s *Consumer, partitions []TopicPartition) {
+			if broker.revoking.Load() {
+				t.Errorf("after %v: OnAssigned gets %v, which the member has lost", next, partitions)
+			}
+			slow(ctx, s, partitions)
+		}
+		withFaultyBroker(t, config, func(b *faultyBroker) { broker = b }, func(t *testing.T, b *faultyBroker, s *Consumer) {
+			if _, err := s.Poll(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			b.assignment.Store(&next)
+			<-time.After(2 * heartbeatIntervalMax)
+			if records, _ := pollFor(t, s, time.Minute, nil); records > 0 {
+				t.Errorf("after %v: Poll returns %d records of a partition that the member has lost", next, records)
+			}
+		})
+	}
 }

@@ -107,10 +107,10 @@ func (h stallingHandler) Handle(ctx context.Context, r slog.Record) error {
 	return err
 }
 
-// asNewProcess runs a role with a new client on a healthy host.
-func (w *world) asNewProcess(name string, uplink link, play role) {
+// asNewProcess runs a role with a new client on a host without faults.
+func (w *world) asNewProcess(name string, links [2]link, play role) {
 	p := &process{world: w, name: name, dice: w.dice(name), host: newHost(1 << 20), roles: []role{play}}
-	p.host.links[up] = uplink
+	p.host.links = links
 	p.config = client.Config{Brokers: []string{addressOf(0)}, RetryTimeout: 30 * time.Second, BrokerTimeout: 10 * time.Second, Logger: w.logger(name)}
 	w.processes = append(slices.Clip(w.processes), p)
 	r, stop := p.dial(context.Background())

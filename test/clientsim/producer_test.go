@@ -31,6 +31,8 @@ type sender struct {
 	outstanding *atomic.Int64 // callbacks
 	// interrupts says that its next commit is canceled when the coordinator gets it.
 	interrupts bool
+	// inDoubt says that the coordinator may have got a commit of its transaction.
+	inDoubt bool
 }
 
 func (a *actor) producerConfig() client.ProducerConfig {
@@ -74,7 +76,7 @@ func (a *actor) newSender(config client.ProducerConfig) *sender {
 
 func (s *sender) beginTransaction() {
 	if s.config.TransactionalID != "" {
-		s.txn = &transaction{outcome: history.Aborted}
+		s.txn, s.inDoubt = &transaction{outcome: history.Aborted}, false
 	}
 }
 
@@ -242,6 +244,8 @@ func (s *sender) commit(consumers ...*client.Consumer) error {
 		}
 		return s.producer.CommitTransaction(ctx, consumers...)
 	})
+	_, recordFailed := errors.AsType[*client.PartitionError](err)
+	s.inDoubt = s.inDoubt || !recordFailed
 	if err == nil {
 		s.setOutcome(history.Committed)
 	}
@@ -252,7 +256,7 @@ func (s *sender) commit(consumers ...*client.Consumer) error {
 func (s *sender) abort(consumers ...*client.Consumer) (usable, committed bool) {
 	what := fmt.Sprintf("AbortTransaction of %d consumers", len(consumers))
 	err := s.call(what, s.endLimit(), func(ctx context.Context) error { return s.producer.AbortTransaction(ctx, consumers...) })
-	if err != nil && strings.HasSuffix(err.Error(), wire.UnknownTransactionalID) && s.txn.outcome != history.Unknown {
+	if err != nil && strings.HasSuffix(err.Error(), wire.UnknownTransactionalID) && !s.inDoubt {
 		s.world.failf("wrong error", "%s has the only claim to its id and no commit in doubt, and its abort returned %v", s.origin.name, err)
 	}
 	committed = errors.Is(err, client.ErrAlreadyCommitted)
@@ -307,6 +311,10 @@ func (s *sender) step() bool {
 		err = s.burst()
 	case choice < 8 && !s.world.routine && s.txn == nil && s.config.Acks == client.AcksAll && s.config.DeliveryTimeout < time.Minute:
 		s.outliveOlderRecord()
+	case choice < 8 && s.world.routine:
+		if err = s.produceKeyed(waiting); err == nil && pause(s.ctx, producerPauseMin+time.Second) {
+			err = cmp.Or(s.produceKeyed(withFlush), s.produceKeyed(withFlush))
+		}
 	case choice < 50:
 		for range 1 + r.IntN(3) {
 			err = cmp.Or(s.produce(s.newSend(eventsTopic, r.IntN(100)), pick(r, waiting, withCallback, withFlush)), err)
@@ -336,15 +344,17 @@ func (s *sender) step() bool {
 	return usable
 }
 
+// produceKeyed sends records to one partition.
+func (s *sender) produceKeyed(how style) error {
+	next := s.newSend(eventsTopic, 10)
+	next.record.Key = []byte("key")
+	return s.produce(next, how)
+}
+
 // outliveOlderRecord hides the responses until a record has expired, but not the next one in its partition. That must
 // not be stored twice, and each Flush that waits for the first must get its failure.
 func (s *sender) outliveOlderRecord() {
-	produce := func(how style) error {
-		next := s.newSend(eventsTopic, 10)
-		next.record.Key = []byte("key")
-		return s.produce(next, how)
-	}
-	if produce(waiting) != nil || s.flush() != nil {
+	if s.produceKeyed(waiting) != nil || s.flush() != nil {
 		return
 	}
 	var running sync.WaitGroup
@@ -358,7 +368,7 @@ func (s *sender) outliveOlderRecord() {
 		}
 		s.silenceDownlink(-1)
 	})
-	if produce(withFlush) != nil {
+	if s.produceKeyed(withFlush) != nil {
 		return
 	}
 	var results [2]error
@@ -367,7 +377,7 @@ func (s *sender) outliveOlderRecord() {
 		flushes.Go(func() { results[i] = s.producer.Flush(s.ctx) })
 	}
 	pause(s.ctx, 1500*time.Millisecond)
-	_ = produce(waiting)
+	_ = s.produceKeyed(waiting)
 	flushes.Wait()
 	if (results[0] == nil) != (results[1] == nil) && s.active() {
 		s.world.failf("wrong result", "two calls of Flush of %s waited for the same record, and returned %v", s.origin.name, results)
@@ -413,19 +423,6 @@ func (s *sender) recover() bool {
 		}
 	}
 	return false
-}
-
-// upload fills a deep queue, in which the pings of the client's other connections wait for longer than BrokerTimeout.
-// Only pings can wait that long without harm, so it has a process of its own.
-func (a *actor) upload() {
-	s := a.newSender(client.ProducerConfig{DeliveryTimeout: 2 * time.Minute, Linger: 5 * time.Millisecond})
-	for range 2 {
-		next := s.newSend(outputTopic, 120<<10)
-		next.record.Key = []byte("key")
-		_ = s.produce(next, withFlush)
-	}
-	s.close()
-	a.checkConnectionsLasted()
 }
 
 // writeLastRecords adds a record to each partition that programs read.

@@ -29,6 +29,10 @@ func chooseSecurity(r dice) security.Settings {
 	}
 }
 
+func (w *world) hasShortSessions() bool {
+	return w.security != nil && w.security["connections.max.reauth.ms"] != "0"
+}
+
 func (n *node) securityListener(logger *slog.Logger) *security.Listener {
 	w := n.cluster.world
 	if w.security == nil {

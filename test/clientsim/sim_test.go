@@ -146,9 +146,6 @@ func (w *world) run() {
 		programs.Go(func() { p.live(ctx) })
 	}
 	w.injectFaults(r, r.between(5*time.Second, 60*time.Second))
-	if w.routine && w.cluster.size == 1 && w.dice("uploader").chance(15) {
-		w.asNewProcess("uploader", link{bytesPerSecond: 16 << 10, deepQueue: true}, (*actor).upload)
-	}
 	w.logf("the faults have ended")
 	w.calm.Store(true)
 	close(w.calmed)
@@ -160,11 +157,12 @@ func (w *world) run() {
 		w.failf("timeout", "a program does not end:\n%s", goroutines("ringlog/client."))
 		return
 	}
+	if w.routine {
+		w.asNewProcess("inspector", [2]link{}, func(a *actor) { w.checkGroupsAreEmpty(a.client) })
+		w.runTransfers()
+	}
 	w.ledger.archiveAll()
 	w.ledger.check()
-	if w.routine {
-		w.asNewProcess("inspector", link{}, func(a *actor) { w.checkGroupsAreEmpty(a.client) })
-	}
 	w.checkManners()
 	for _, check := range w.atEnd {
 		check()
@@ -183,7 +181,7 @@ func (w *world) run() {
 func (w *world) awaitRecovery() {
 	deadline := time.Now().Add(recoveryTime)
 	if w.await(deadline, func() string { return w.goals.unmet(producing) }) {
-		w.asNewProcess("last", link{}, (*actor).writeLastRecords)
+		w.asNewProcess("last", [2]link{}, (*actor).writeLastRecords)
 		w.await(deadline, func() string {
 			w.ledger.archiveAll()
 			return w.goals.unmet(consuming)
