@@ -82,3 +82,35 @@ func BenchmarkChecksum(b *testing.B) {
 		}
 	}
 }
+
+func BenchmarkRead(b *testing.B) {
+	for _, shape := range shapes {
+		b.Run(shape.name, func(b *testing.B) {
+			batch := shaped(b, CodecNone, shape.add)
+			var r Reader
+			b.ReportAllocs()
+			for b.Loop() {
+				for r.Reset(batch); r.Next(); {
+				}
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(batch.RecordCount()), "ns/record")
+		})
+	}
+}
+
+func BenchmarkAppend(b *testing.B) {
+	for _, shape := range shapes {
+		b.Run(shape.name, func(b *testing.B) {
+			var builder Builder
+			builder.Reset(BuilderOptions{})
+			random := rand.New(rand.NewPCG(5, 6))
+			b.ReportAllocs()
+			for b.Loop() {
+				if builder.PlainBytes() >= 64<<10 {
+					builder.Reset(BuilderOptions{})
+				}
+				shape.add(&builder, random, builder.Count())
+			}
+		})
+	}
+}

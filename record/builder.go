@@ -45,8 +45,14 @@ type Builder struct {
 	maxTimestamp  int64
 }
 
-// recordsBytesMax keeps the batch length within its 32 bits.
-const recordsBytesMax = math.MaxInt32 - HeaderBytes
+const (
+	// recordsBytesMax keeps the batch length within its 32 bits.
+	recordsBytesMax = math.MaxInt32 - HeaderBytes
+	// warmStepBytes is how much memory prepare brings into the cache at once.
+	warmStepBytes = 2 << 10
+	// doublingBytesMax is the size up to which the memory of a batch doubles. A larger one grows more slowly.
+	doublingBytesMax = 256 << 10
+)
 
 // Reset starts an empty batch. A batch that Build returned before is gone.
 func (b *Builder) Reset(options BuilderOptions) {
@@ -82,30 +88,57 @@ func (b *Builder) AppendAt(offsetDelta int32, timestampMillis int64, key, value 
 		b.baseTimestamp = timestampMillis
 	}
 	timestampDelta := timestampMillis - b.baseTimestamp
-	length := 1 + varintBytes(timestampDelta) + varintBytes(int64(offsetDelta)) +
-		fieldBytes(key) + fieldBytes(value) + varintBytes(int64(len(headers)))
+	keyLength, valueLength := fieldLength(key), fieldLength(value)
+	length := 1 + varintBytes(timestampDelta) + varintBytes(int64(offsetDelta)) + varintBytes(keyLength) + len(key) +
+		varintBytes(valueLength) + len(value) + varintBytes(int64(len(headers)))
 	for i := range headers {
-		length += varintBytes(int64(len(headers[i].Key))) + len(headers[i].Key) + fieldBytes(headers[i].Value)
+		h := &headers[i]
+		length += varintBytes(int64(len(h.Key))) + len(h.Key) + varintBytes(fieldLength(h.Value)) + len(h.Value)
 	}
-	if len(b.plain)+length+varintBytesMax > recordsBytesMax {
-		panic("record: batch does not fit its 32-bit length")
+	at := len(b.plain)
+	end := at + varintBytes(int64(length)) + length
+	if end > cap(b.plain) || end > recordsBytesMax || at/warmStepBytes != end/warmStepBytes {
+		b.prepare(end)
 	}
-	dst := appendVarint(b.plain, int32(length))
-	dst = append(dst, 0) // attributes
-	dst = appendVarlong(dst, timestampDelta)
-	dst = appendVarint(dst, offsetDelta)
-	dst = appendField(dst, key)
-	dst = appendField(dst, value)
-	dst = appendVarint(dst, int32(len(headers)))
-	for i := range headers {
-		dst = appendVarint(dst, int32(len(headers[i].Key)))
-		dst = append(dst, headers[i].Key...)
-		dst = appendField(dst, headers[i].Value)
-	}
-	b.plain = dst
+	b.plain = b.plain[:end]
 	b.count++
 	b.lastDelta = offsetDelta
 	b.maxTimestamp = max(b.maxTimestamp, timestampMillis)
+
+	dst := b.plain
+	at = putVarint(dst, at, int64(length))
+	dst[at] = 0 // attributes
+	at = putVarint(dst, at+1, timestampDelta)
+	at = putVarint(dst, at, int64(offsetDelta))
+	keyAt := putVarint(dst, at, keyLength)
+	valueAt := putVarint(dst, keyAt+len(key), valueLength)
+	at = putVarint(dst, valueAt+len(value), int64(len(headers)))
+	copy(dst[keyAt:], key)
+	copy(dst[valueAt:], value)
+	for i := range headers {
+		h := &headers[i]
+		at = putVarint(dst, at, int64(len(h.Key)))
+		at += copy(dst[at:], h.Key)
+		at = putVarint(dst, at, fieldLength(h.Value))
+		at += copy(dst[at:], h.Value)
+	}
+}
+
+// prepare makes room for a record that ends at end, and brings the memory for the next small records into the cache.
+//
+// A producer fills many batches in turn, in memory that another core has read last. Each record would wait for its own
+// cache misses when the producer's lock is released, whereas the misses of one clear overlap.
+func (b *Builder) prepare(end int) {
+	if end > recordsBytesMax {
+		panic("record: batch does not fit its 32-bit length")
+	}
+	if end > cap(b.plain) {
+		capacity := max(end, cap(b.plain)+min(cap(b.plain), max(doublingBytesMax, cap(b.plain)/4)))
+		b.plain = append(make([]byte, 0, capacity), b.plain...)
+	}
+	if end-len(b.plain) < warmStepBytes/4 {
+		clear(b.plain[end:min(end+warmStepBytes, cap(b.plain))])
+	}
 }
 
 // SetLastOffsetDelta makes the batch end at an offset delta past its last
@@ -182,18 +215,10 @@ func (b *Builder) writeHeader(batch Batch, codec Codec) {
 	batch.UpdateCRC()
 }
 
-// fieldBytes returns the encoded size of a key or value.
-func fieldBytes(field []byte) int {
+// fieldLength returns the length that is stored for a key or value.
+func fieldLength(field []byte) int64 {
 	if field == nil {
-		return 1
+		return -1
 	}
-	return varintBytes(int64(len(field))) + len(field)
-}
-
-func appendField(dst, field []byte) []byte {
-	if field == nil {
-		return appendVarint(dst, -1)
-	}
-	dst = appendVarint(dst, int32(len(field)))
-	return append(dst, field...)
+	return int64(len(field))
 }

@@ -27,8 +27,10 @@ type Reader struct {
 	left   int // records that Next has not read; 0 when closed
 	err    error
 
-	skimming bool
-	key      []byte // memory for the key of a large record that is skimmed
+	baseOffset, baseTimestamp int64 // of the records
+	logAppendTime             bool
+	skimming                  bool
+	key                       []byte // memory for the key of a large record that is skimmed
 }
 
 // Reset starts on another batch, one that Next returned or Check accepted,
@@ -40,6 +42,7 @@ func (r *Reader) Reset(batch Batch) {
 func (r *Reader) open(batch Batch, limit int64) {
 	r.Close()
 	r.batch, r.left = batch, int(max(0, batch.RecordCount()))
+	r.baseOffset, r.baseTimestamp, r.logAppendTime = batch.BaseOffset(), batch.recordTimestamp(0), batch.LogAppendTime()
 	// Nothing is decompressed for a batch that compaction has emptied: its
 	// payload is empty, which no codec reads.
 	if r.left > 0 {
@@ -49,10 +52,68 @@ func (r *Reader) open(batch Batch, limit int64) {
 
 // Next moves to the next record. It returns false behind the last one and on an
 // error, which Err returns.
+//
+// It reads a sound and common record that lies whole in the window in one pass, as Validator.scan does. It leaves any
+// other record, and every error, to nextInSteps. A test holds the two against each other.
 func (r *Reader) Next() bool {
 	if r.err != nil || r.left == 0 {
 		return false
 	}
+	b := r.stream.window[r.stream.position:r.stream.end]
+	limit := uint64(len(b))
+	if limit < scanBytesMin || r.skimming || r.stream.lengthBytes != 0 {
+		return r.nextInSteps()
+	}
+	length, attributesAt := shortVarint(word(b, 0))
+	end := attributesAt + length>>1
+	timestamp, n := shortVarint(word(b, attributesAt+1))
+	if timestamp == noShortVarint {
+		if timestamp, n = longVarint(b[attributesAt+1:]); n == 0 {
+			return r.nextInSteps()
+		}
+	}
+	p := attributesAt + 1 + n
+	offset, n := shortVarint(word(b, p))
+	p += n
+	keyLength, n := shortVarint(word(b, p))
+	keyAt := p + n
+	keyEnd := keyAt + keyLength>>1&^-(keyLength&1) // a negative length is null
+	if length&1 != 0 || end > limit || offset == noShortVarint || keyEnd > limit-8 {
+		return r.nextInSteps()
+	}
+	valueLength, n := shortVarint(word(b, keyEnd))
+	valueAt := keyEnd + n
+	valueEnd := valueAt + valueLength>>1&^-(valueLength&1)
+	if valueEnd >= end {
+		return r.nextInSteps()
+	}
+	headerCount, headersAt := uint64(0), valueEnd+1
+	if b[valueEnd] != 0 || headersAt != end {
+		if scanHeaders(b, valueEnd) != end {
+			return r.nextInSteps()
+		}
+		headerCount, n = shortVarint(word(b, valueEnd))
+		headersAt = valueEnd + n
+	}
+
+	out := &r.record
+	out.Attributes, out.HeaderCount = int8(b[attributesAt]), int(headerCount>>1)
+	out.TimestampDelta, out.OffsetDelta = int64(timestamp>>1)^-int64(timestamp&1), int32(offset>>1)^-int32(offset&1)
+	var key, value []byte
+	if keyLength&1 == 0 {
+		key = b[keyAt:keyEnd:keyEnd]
+	}
+	if valueLength&1 == 0 {
+		value = b[valueAt:valueEnd:valueEnd]
+	}
+	out.Key, out.Value, out.headers = key, value, b[headersAt:end:end]
+	r.stream.position += int(end)
+	r.advance()
+	return true
+}
+
+// nextInSteps is Next for any record.
+func (r *Reader) nextInSteps() bool {
 	var err error
 	if r.skimming {
 		err = r.skim()
@@ -63,11 +124,19 @@ func (r *Reader) Next() bool {
 		r.err = recordFailure(r.index, err)
 		return false
 	}
+	r.advance()
+	return true
+}
+
+// advance counts the record that was parsed, and completes it from the batch's header.
+func (r *Reader) advance() {
 	r.index++
 	r.left--
-	r.record.Offset = r.batch.BaseOffset() + int64(r.record.OffsetDelta)
-	r.record.Timestamp = r.batch.recordTimestamp(r.record.TimestampDelta)
-	return true
+	r.record.Offset = r.baseOffset + int64(r.record.OffsetDelta)
+	r.record.Timestamp = r.baseTimestamp
+	if !r.logAppendTime {
+		r.record.Timestamp += r.record.TimestampDelta
+	}
 }
 
 func (r *Reader) parse() error {

@@ -72,12 +72,7 @@ var (
 // parseRecord reads the body of a record: what follows its length. It fills
 // what can be known without the batch. Sizes are bounded by len(body); nothing
 // is allocated.
-func parseRecord(body []byte, r *Record) error {
-	if parsePlainRecord(body, r) {
-		return nil
-	}
-	return parseRecordFields(body, r, nil)
-}
+func parseRecord(body []byte, r *Record) error { return parseRecordFields(body, r, nil) }
 
 // parseRecordFields is parseRecord, which tells visit, unless it is nil, behind each
 // field how many bytes are left: so Annotate finds where they lie.

@@ -59,6 +59,17 @@ func appendVarlong(dst []byte, value int64) []byte {
 	return append(dst, byte(u))
 }
 
+// putVarint writes what appendVarlong appends to dst[at:], and returns where it ends.
+func putVarint(dst []byte, at int, value int64) int {
+	u := uint64(value)<<1 ^ uint64(value>>63)
+	for ; u >= 0x80; u >>= 7 {
+		dst[at] = byte(u) | 0x80
+		at++
+	}
+	dst[at] = byte(u)
+	return at + 1
+}
+
 // varintBytes returns how many bytes appendVarlong takes.
 func varintBytes(value int64) int {
 	u := uint64(value)<<1 ^ uint64(value>>63)
