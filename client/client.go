@@ -75,6 +75,8 @@ type Record struct {
 	Topic string
 	// Partition is ignored by a Producer unless ProducerConfig.ManualPartition is set.
 	Partition int32
+	// AppendTime is set on a consumed record whose Timestamp is the broker's (LogAppendTime).
+	AppendTime bool
 	// Offset is set on consumed records.
 	Offset int64
 	// Key and Value may be nil, which differs from empty.
@@ -82,8 +84,6 @@ type Record struct {
 	Headers    []Header
 	// Timestamp has millisecond precision. When producing, zero means now.
 	Timestamp time.Time
-	// AppendTime is set on a consumed record whose Timestamp is the broker's (LogAppendTime).
-	AppendTime bool
 }
 
 // Header is a record header.

@@ -61,6 +61,7 @@ type conn struct {
 	// unanswered are the requests in out that get no response.
 	unanswered, spareUnanswered []unansweredRequest
 	writing                     []unansweredRequest // those of the write in progress
+	lending
 }
 
 func newConn(p *pool, key connKey) *conn {
@@ -84,15 +85,23 @@ func (c *conn) fail(cause error) {
 func (c *conn) enqueue(kind wire.Kind, request wire.Message, respond responder) (id uint32, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.enqueueLocked(kind, request, 0, respond)
+}
+
+// enqueueLocked is enqueue for a request whose last lentBytes are not part of request, and follow as a loan.
+func (c *conn) enqueueLocked(kind wire.Kind, request wire.Message, lentBytes int, respond responder) (id uint32, err error) {
 	if c.failed() {
 		return 0, context.Cause(c.ctx)
 	}
 	c.lastID++
-	out := c.codec.AppendFrame(c.out, wire.Header{Kind: kind, ID: c.lastID}, request)
+	header := wire.Header{Kind: kind, ID: c.lastID}
+	out := c.codec.AppendFrame(c.out, header, request)
 	if err := c.codec.Err(); err != nil {
 		return 0, err
 	}
-	bytes := len(out) - len(c.out)
+	bytes := len(out) - len(c.out) + lentBytes
+	header.Length = bytes
+	header.Put(out[len(c.out):])
 	if kind != wire.KindProduce && bytes > wire.ControlBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, bytes, wire.ControlBytesMax)
 	}
@@ -131,9 +140,10 @@ func (c *conn) writeLocked() {
 	out, unanswered := c.out, c.unanswered
 	c.out, c.unanswered, c.idle = c.spare[:0], c.spareUnanswered[:0], false
 	c.writing = unanswered
+	c.loans, c.writingLoans = c.writingLoans[:0], c.loans
 	c.pingQueued.Store(false)
 	c.mu.Unlock()
-	written, err := c.write(out)
+	written, err := c.writeWithLoans(out)
 	if err != nil {
 		c.fail(err)
 	}
@@ -159,7 +169,7 @@ func (c *conn) run(delay time.Duration) {
 	}
 	c.mu.Lock()
 	pending, unanswered := c.pending, c.unanswered
-	c.pending, c.unanswered, c.out = nil, nil, nil
+	c.pending, c.unanswered, c.out, c.loans = nil, nil, nil, nil
 	c.mu.Unlock()
 	c.complete(unanswered, 0)
 	for _, request := range pending {

@@ -120,41 +120,50 @@ func (d *decoder) pass(batch record.Batch) {
 	d.cursor.readUntil = max(d.cursor.readUntil, batch.LastOffset()+1)
 }
 
+// readRecords reads from the current batch until it ends or the result is full. REQUIRES: the result has room.
 func (s *Consumer) readRecords() {
 	d := &s.decoder
-	compressed := d.batch.Codec() != record.CodecNone
-	for d.reader.Next() {
-		if r := d.reader.Record(); r.Offset >= d.cursor.next.value {
-			s.emit(r, compressed)
+	m, c, r := &d.memory, d.cursor, d.reader.Record()
+	compressed, appendTime := d.batch.Codec() != record.CodecNone, d.batch.LogAppendTime()
+	first, next, hasRoom := len(m.records), c.next.value, true
+	for hasRoom && d.reader.Next() {
+		if r.Offset < next {
+			continue
 		}
-		if !s.pollHasRoom() {
-			return
+		next = r.Offset + 1
+		out := m.addRecord()
+		out.Topic, out.Partition, out.AppendTime, out.Offset = c.Topic, c.Partition, appendTime, r.Offset
+		out.Key, out.Value, out.Headers, out.Timestamp = r.Key, r.Value, nil, time.UnixMilli(r.Timestamp)
+		m.bytes += len(r.Key) + len(r.Value)
+		if compressed {
+			out.Key, out.Value = m.copyField(r.Key), m.copyField(r.Value)
 		}
+		if r.HeaderCount > 0 {
+			out.Headers = m.keepHeaders(r, compressed)
+		}
+		hasRoom = s.pollHasRoom()
 	}
-	if err := d.reader.Err(); err != nil {
-		s.suspend(d.cursor, fmt.Errorf("%w: %w", ErrCorrupt, err))
-	} else {
+	if len(m.records) > first {
+		m.pointsIntoFrame = m.pointsIntoFrame || !compressed
+		s.notePolled(c, m.records[first].Offset, next)
+	}
+	switch err := d.reader.Err(); {
+	case !hasRoom:
+	case err != nil:
+		s.suspend(c, fmt.Errorf("%w: %w", ErrCorrupt, err))
+	default:
 		d.pass(d.batch)
 	}
 }
 
-func (s *Consumer) emit(r *record.Record, compressed bool) {
-	d := &s.decoder
-	if !d.cursor.unconfirmed {
-		d.cursor.unconfirmed, d.cursor.firstUnconfirmed = true, r.Offset
-		s.unconfirmed = append(s.unconfirmed, d.cursor)
+// notePolled moves a cursor past the records from first to next-1, which Poll is about to return.
+func (s *Consumer) notePolled(c *cursor, first, next int64) {
+	if !c.unconfirmed {
+		c.unconfirmed, c.firstUnconfirmed = true, first
+		s.unconfirmed = append(s.unconfirmed, c)
 	}
-	if !d.cursor.polled || r.Offset < d.cursor.firstPolled {
-		d.cursor.polled, d.cursor.firstPolled = true, r.Offset
+	if !c.polled || first < c.firstPolled {
+		c.polled, c.firstPolled = true, first
 	}
-	d.cursor.next.value = r.Offset + 1
-	d.cursor.readUntil = max(d.cursor.readUntil, r.Offset+1)
-	out := d.memory.addRecord()
-	out.Topic, out.Partition, out.Offset, out.Timestamp = d.cursor.Topic, d.cursor.Partition, r.Offset, time.UnixMilli(r.Timestamp)
-	out.AppendTime = d.batch.LogAppendTime()
-	out.Key, out.Value = d.memory.keep(r.Key, compressed), d.memory.keep(r.Value, compressed)
-	out.Headers = nil
-	if r.HeaderCount > 0 {
-		out.Headers = d.memory.keepHeaders(r, compressed)
-	}
+	c.next.value, c.readUntil = next, max(c.readUntil, next)
 }

@@ -104,22 +104,17 @@ func (m *pollMemory) keepHeaders(r *record.Record, compressed bool) []Header {
 	}
 	first, headers := len(m.headers), r.Headers()
 	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
-		m.headers = append(m.headers, Header{Key: m.keep(h.Key, compressed), Value: m.keep(h.Value, compressed)})
+		if compressed {
+			h = Header{Key: m.copyField(h.Key), Value: m.copyField(h.Value)}
+		}
+		m.headers = append(m.headers, h)
+		m.bytes += len(h.Key) + len(h.Value)
 	}
 	m.bytes += r.HeaderCount * headerOverheadBytes
 	return slices.Clip(m.headers[first:])
 }
 
-// keep makes a field last as long as the result.
-func (m *pollMemory) keep(field []byte, compressed bool) []byte {
-	m.bytes += len(field)
-	if !compressed {
-		m.pointsIntoFrame = true
-		return slices.Clip(field)
-	}
-	return m.copyField(field)
-}
-
+// copyField makes a decompressed field last as long as the result.
 func (m *pollMemory) copyField(field []byte) []byte {
 	switch {
 	case len(field) == 0, !m.reuse && len(field) > chunkFieldBytesMax:

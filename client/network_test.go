@@ -22,10 +22,11 @@ import (
 type fakeNetwork struct {
 	t *testing.T
 	// Set before the first connection.
-	bytesPerSecond int  // of the uplink; 0 is unlimited
-	blocking       bool // a write waits for the uplink
-	shared         bool // "b" leads all partitions but the first
-	oldBrokers     bool // they send no progress reports
+	bytesPerSecond int               // of the uplink; 0 is unlimited
+	blocking       bool              // a write waits for the uplink
+	shared         bool              // "b" leads all partitions but the first
+	oldBrokers     bool              // they send no progress reports
+	onWrite        func(data []byte) // is called before a write reads data
 
 	refuses, hangsUp, dropsOnProduce atomic.Bool  // broker "a" only
 	produceCode                      atomic.Int32 // returned by Produce
@@ -111,6 +112,9 @@ type uplinkSocket struct {
 
 func (s *uplinkSocket) Write(data []byte) (int, error) {
 	n := s.network
+	if n.onWrite != nil {
+		n.onWrite(data)
+	}
 	for rest := data; len(rest) > 0; {
 		p := packet{data: append([]byte(nil), rest[:min(len(rest), 1400)]...)}
 		rest = rest[len(p.data):]

@@ -295,9 +295,12 @@ func (p *Producer) add(ctx context.Context, r *Record, to recipient) (*conn, err
 	for _, h := range r.Headers {
 		bytes += headerOverheadBytes + len(h.Key) + len(h.Value)
 	}
-	t, err := p.admit(ctx, r.Topic, bytes)
-	if err != nil {
-		return nil, err
+	t := p.last
+	if t == nil || t.Name != r.Topic || !p.admitsAtOnce(bytes) {
+		var err error
+		if t, err = p.admit(ctx, r.Topic, bytes); err != nil {
+			return nil, err
+		}
 	}
 	// The margin is for incompressible data, which a codec makes slightly larger.
 	batchBytes := min(p.config.batchBytesFor(bytes), int(t.BatchBytesMax-t.BatchBytesMax/16))
@@ -324,22 +327,27 @@ func (p *Producer) add(ctx context.Context, r *Record, to recipient) (*conn, err
 			p.hold(part)
 		}
 	}
+	index := b.builder.Count()
 	b.builder.Append(b.timestampMillis(r.Timestamp), r.Key, r.Value, r.Headers...)
 	if awaited {
 		to.waiter.partition = part
-		to.waiter.index, b.waiters = len(b.callbacks), append(b.waiters, to.waiter)
+		to.waiter.index, b.waiters = index, append(b.waiters, to.waiter)
 	}
-	if to.unwatched && to.callback != nil {
-		b.hookOnly = append(b.hookOnly, len(b.callbacks))
+	if to.callback != nil {
+		b.addCallback(index, to.callback, to.unwatched)
 	}
-	b.callbacks = append(b.callbacks, to.callback)
-	b.callsBack, b.unwatched = b.callsBack || to.callback != nil, b.unwatched || to.unwatched
+	b.unwatched = b.unwatched || to.unwatched
 	b.bytes += bytes
 	p.buffered += bytes
 	if awaited && p.config.Linger == 0 {
 		p.hurry(part)
 	}
 	return part.send(), nil
+}
+
+// admitsAtOnce reports whether admit would do nothing for another record of the last topic.
+func (p *Producer) admitsAtOnce(bytes int) bool {
+	return !p.closed && len(p.blocked) == 0 && p.hasSpace(bytes) && bytes <= wire.FrameBytesMax && p.view == p.client.metadata.current.Load()
 }
 
 // admit waits until the buffer has room and the topic is known.

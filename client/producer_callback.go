@@ -68,11 +68,11 @@ func (p *Producer) deliver(d *delivery) {
 func (p *Producer) runCallbacks(d *delivery) {
 	for ; d.batch < len(d.batches); d.batch++ {
 		b := d.batches[d.batch]
-		p.runner.active.Store(b.callsBack || b.err != nil)                            // a log handler may produce too
+		p.runner.active.Store(len(b.callbacks) > 0 || b.err != nil)                   // a log handler may produce too
 		if d.record == 0 && b.err != nil && b.unwatched && p.txn.coordinator == nil { // a commit reports it
 			p.client.log.warn("records without a callback have failed", "topic", b.err.(*PartitionError).Topic, "error", b.err)
 		}
-		for b.callsBack && d.record < len(b.callbacks) {
+		for d.record < len(b.callbacks) {
 			index := d.record
 			d.record++
 			if callback := b.callbacks[index]; callback != nil {

@@ -127,7 +127,7 @@ func bundleLength(batches []*batch) int {
 func (p *Producer) sendBundle(c *conn, bundle []*batch) {
 	var err error
 	if len(bundle) == 1 {
-		_, err = c.enqueue(wire.KindProduce, &bundle[0].request, bundle[0].respond)
+		err = c.enqueueBatch(bundle[0])
 	} else {
 		err = p.enqueueMany(c, bundle)
 	}

@@ -15,7 +15,7 @@ import (
 // batch is a record batch from its first record until its callbacks have run.
 type batch struct {
 	builder   record.Builder
-	callbacks []func(Result, error) // one per record, which may be nil
+	callbacks []func(Result, error) // by record, up to the last one that has a callback
 	waiters   []*waiter
 	hookOnly  []int // indexes of the callbacks that only run OnProduced
 	respond   responder
@@ -29,12 +29,12 @@ type batchState struct {
 	created     time.Time
 	sequenced   bool // it has sequence numbers and takes no more records
 	aged        bool // it takes no more records, because they would expire with its first one
-	callsBack   bool // it has callbacks of the application
 	unwatched   bool // it has records whose failure neither a callback nor a waiter gets
 	maybeStored bool // an attempt has ended without saying whether the broker appended it
 	filler      bool // it stands in for an expired batch, and has no recipients; see expire
 	done        bool
 	err         error
+	loan        uint64 // of request.Batch to the connection, during an attempt; 0 if it was copied
 	request     wire.Produce
 	response    wire.Produced
 }
@@ -81,6 +81,17 @@ func (p *Producer) emptyBatch(state batchState) *batch {
 	b.batchState = state
 	b.builder.Reset(record.BuilderOptions{Codec: p.codec, Transactional: p.txn.coordinator != nil})
 	return b
+}
+
+// addCallback REQUIRES: no later record has one.
+func (b *batch) addCallback(index int, callback func(Result, error), hookOnly bool) {
+	for len(b.callbacks) < index {
+		b.callbacks = append(b.callbacks, nil)
+	}
+	b.callbacks = append(b.callbacks, callback)
+	if hookOnly {
+		b.hookOnly = append(b.hookOnly, index)
+	}
 }
 
 // timestampMillis returns t, or the current time if t is zero. Counting from the batch's creation reads one
@@ -206,7 +217,7 @@ func (o *outbox) report(err error) {
 func (p *Producer) finish(done []*batch) {
 	counters := &p.client.counters
 	for _, b := range done {
-		records := len(b.callbacks)
+		records := b.builder.Count()
 		p.undelivered += records
 		if b.err == nil {
 			counters.recordsProduced.Add(int64(records))
@@ -260,9 +271,9 @@ func wakeWaiters(finished []*batch) {
 func (p *Producer) retire(b *batch) {
 	p.mu.Lock()
 	p.delivered++
-	p.undelivered -= len(b.callbacks)
+	p.undelivered -= b.builder.Count()
 	if b.err != nil {
-		p.undeliveredFailed -= len(b.callbacks)
+		p.undeliveredFailed -= b.builder.Count()
 	}
 	for _, f := range p.flushes {
 		if b.serial <= f.serial {

@@ -116,7 +116,7 @@ func (p *partition) transmit(b *batch) (err error) {
 		return fmt.Errorf("%w: %d bytes, the topic's limit (max.message.bytes) is %d", ErrTooLarge, size, p.topic.BatchBytesMax)
 	}
 	if !b.sequenced {
-		b.sequenced, p.sequence = true, (p.sequence+int32(len(b.callbacks)))&math.MaxInt32
+		b.sequenced, p.sequence = true, (p.sequence+int32(b.builder.Count()))&math.MaxInt32
 	}
 	if acks == AcksNone {
 		return p.conn.enqueueUnanswered(b)
@@ -125,8 +125,7 @@ func (p *partition) transmit(b *batch) (err error) {
 		l.released = append(l.released, b)
 		return nil
 	}
-	_, err = p.conn.enqueue(wire.KindProduce, &b.request, b.respond)
-	return err
+	return p.conn.enqueueBatch(b)
 }
 
 // build encodes the request. It leaves out the codec if only that makes the batch too large.
@@ -163,6 +162,7 @@ func (b *batch) endAttempt(body []byte, err error) {
 // endAttemptWith REQUIRES Producer.mu, and b.response if err is nil.
 func (b *batch) endAttemptWith(err error) {
 	p := b.partition
+	b.endLoan()
 	p.inFlight--
 	p.producer.inFlight--
 	if errors.Is(err, wire.CodeDuplicateSequence) {
@@ -203,7 +203,7 @@ func (p *partition) settle(b *batch, err error) {
 		p.bumpEpoch()
 	case errors.Is(err, wire.CodeOutOfOrderSequence):
 		p.fail(b, fmt.Errorf("%w: the log lacks an earlier record of the transaction, so it has to be aborted: %w", ErrTransactionState, err))
-	case errors.Is(err, ErrTooLarge) && len(b.callbacks) > 1 && !b.maybeStored:
+	case errors.Is(err, ErrTooLarge) && b.builder.Count() > 1 && !b.maybeStored:
 		if _, byBroker := errors.AsType[*Error](err); byBroker { // once the new limit is known, splitting needs no requests
 			p.backOff(err)
 			p.producer.client.metadata.invalidate()

@@ -14,12 +14,12 @@ import (
 // splitOldest halves the first batch of the queue. REQUIRES: it has several records, and none of them is in the log.
 func (p *partition) splitOldest() error {
 	producer, whole := p.producer, p.queue[0]
-	middle := len(whole.callbacks) / 2
+	middle := whole.builder.Count() / 2
 	first, err := whole.slice(0, middle)
 	if err != nil {
 		return err
 	}
-	second, err := whole.slice(middle, len(whole.callbacks))
+	second, err := whole.slice(middle, whole.builder.Count())
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (p *partition) splitOldest() error {
 // slice returns a batch with the records and callbacks at the indexes from to until-1.
 func (b *batch) slice(from, until int) (*batch, error) {
 	part := b.partition.producer.emptyBatch(b.batchState)
-	part.callbacks = append(part.callbacks, b.callbacks[from:until]...)
+	part.callbacks = append(part.callbacks, b.callbacks[min(from, len(b.callbacks)):min(until, len(b.callbacks))]...)
 	for _, index := range b.hookOnly {
 		if from <= index && index < until {
 			part.hookOnly = append(part.hookOnly, index-from)
@@ -78,7 +78,7 @@ func (b *batch) slice(from, until int) (*batch, error) {
 	return part, part.build()
 }
 
-// classifyRecipients derives callsBack and unwatched from the callbacks and waiters.
+// classifyRecipients derives unwatched from the callbacks and waiters.
 func (b *batch) classifyRecipients() {
 	callbacks := 0
 	for _, callback := range b.callbacks {
@@ -86,5 +86,5 @@ func (b *batch) classifyRecipients() {
 			callbacks++
 		}
 	}
-	b.callsBack, b.unwatched = callbacks > 0, callbacks-len(b.hookOnly)+len(b.waiters) < len(b.callbacks)
+	b.unwatched = callbacks-len(b.hookOnly)+len(b.waiters) < b.builder.Count()
 }
