@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/readcache"
+	"ringlog/internal/base/blocking"
 	"ringlog/record"
 )
 
@@ -21,18 +23,16 @@ import (
 // A caller runs only the journal's write and fsync. It wakes the shard for jobs, other operations and earlier timers, and
 // queues the completion if the shard is awake by then.
 //
-// Nothing interrupts a system call on a hung disk, not even io_uring_enter (blocked.go). A caller that must be able to stop
-// waiting therefore leaves the write and the second visit to the shard's committer goroutine. That is no switch between
-// threads: Go runs a goroutine that was just woken on the waker's thread as soon as the waker parks, and the response
-// returns in the same way. If the write hangs, the caller resumes on another thread. The write uses only the shard's memory.
+// Nothing interrupts a system call on a hung disk, not even io_uring_enter (blocked.go). If the caller's context ends, it
+// therefore leaves the write behind, with the second visit. The write uses only the shard's memory.
 
 // inlineOperationsMax is a frame's write and its fsync.
 const inlineOperationsMax = 2
 
 // shardInline is a shard's state for inline calls.
 type shardInline struct {
-	appending sync.Mutex           // held during an inline append
-	commits   chan *disk.Operation // passes an append's first operation, and appending, to the committer
+	appending sync.Mutex      // held during an inline append, even if its caller has left
+	runner    blocking.Runner // guarded by appending
 
 	wakeAt     time.Duration // when the lent shard's sleep ends
 	overlapped bool          // the latest append found another in progress
@@ -40,17 +40,6 @@ type shardInline struct {
 
 // lendsToCallers excludes engines in which logs can move.
 func (s *shard) lendsToCallers() bool { return s.options.InlineCalls && len(s.engine.shards) == 1 }
-
-// startCommitter precedes the shard's first sleep, and stop follows its end.
-func (s *shard) startCommitter() (stop func()) {
-	s.inline.commits = make(chan *disk.Operation, 1)
-	go func() {
-		for op := range s.inline.commits {
-			s.commitInline(op)
-		}
-	}()
-	return func() { close(s.inline.commits) }
-}
 
 // lendToCallers allows visits during a sleep, and returns how long that may be.
 func (s *shard) lendToCallers(timeout time.Duration) time.Duration {
@@ -65,51 +54,46 @@ func (s *shard) lendToCallers(timeout time.Duration) time.Duration {
 	return timeout
 }
 
-// awaitInlineAppend keeps the shard from ending while a caller writes from its memory.
-func (s *shard) awaitInlineAppend() {
+// endInlineAppends keeps the shard from ending while a caller writes from its memory. REQUIRES: it is not lent again.
+func (s *shard) endInlineAppends() {
 	s.inline.appending.Lock()
 	defer s.inline.appending.Unlock()
+	s.inline.runner.Close()
 }
 
 // AppendInline is like Append. If the engine has Options.InlineCalls and no other append is in progress, it commits the
 // group on the calling thread, which then blocks in system calls and runs the callbacks. The response may still come later.
-func (e *Engine) AppendInline(group *AppendGroup) {
-	if op := e.beginInline(group); op != nil {
-		e.shards[0].commitInline(op)
-	}
-}
-
-// AppendInlineAsync is like AppendInline, but never blocks on the disk. It is fastest if the caller then waits for the response.
-func (e *Engine) AppendInlineAsync(group *AppendGroup) {
-	if op := e.beginInline(group); op != nil {
-		e.shards[0].inline.commits <- op
-	}
-}
-
-// beginInline takes or queues the group. If it returns an operation, inline.appending is locked, and commitInline must follow.
-func (e *Engine) beginInline(group *AppendGroup) *disk.Operation {
+// The end of the context makes it return, and does not affect the append.
+func (e *Engine) AppendInline(ctx context.Context, group *AppendGroup) {
 	s := e.shards[0]
 	if !s.lendsToCallers() || !s.inline.appending.TryLock() {
 		e.Append(group)
-		return nil
+		return
 	}
 	op, taken := s.takeInline(group)
 	if !taken {
 		e.Append(group)
 	}
-	if op == nil {
-		s.inline.appending.Unlock()
-	}
-	return op
-}
-
-// commitInline runs op and the fsync that may follow it, and unlocks inline.appending.
-func (s *shard) commitInline(op *disk.Operation) {
-	defer s.inline.appending.Unlock()
 	for count := 1; op != nil; count++ {
-		s.journal.runBlocking(op) // set once, before the first frame
+		if !s.runInline(ctx, op) {
+			return
+		}
 		op = s.completeInline(op, count < inlineOperationsMax)
 	}
+	s.inline.appending.Unlock()
+}
+
+// runInline returns false if it has left op to another goroutine, which completes it and unlocks inline.appending.
+func (s *shard) runInline(ctx context.Context, op *disk.Operation) bool {
+	run := s.journal.runBlocking // set once, before the first frame
+	if ctx.Done() == nil {
+		run(op)
+		return true
+	}
+	return s.inline.runner.Run(ctx, func() { run(op) }, func() {
+		defer s.inline.appending.Unlock()
+		s.completeInline(op, false)
+	})
 }
 
 // takeInline takes the group if the shard is idle, and returns the operation that the caller has to run, if any.

@@ -128,7 +128,7 @@ func (r *inlineRig) appendUntil(ran func(*waiter, *disk.Operation) bool) *waiter
 		w, accepted := r.newAppend(), false
 		r.whenLent(func(*shard) {})
 		r.disk.ran.Store(new(func(op *disk.Operation) { accepted = ran(w, op) }))
-		if r.engine.AppendInline(&w.AppendGroup); accepted {
+		if r.engine.AppendInline(r.Context(), &w.AppendGroup); accepted {
 			return w
 		}
 		r.must(w.await().Err)
@@ -186,7 +186,7 @@ func TestShardWorksDuringAnInlineWrite(t *testing.T) {
 	r := newInlineRig(t, true)
 	second := r.newAppend()
 	first := r.appendUntil(func(*waiter, *disk.Operation) bool {
-		r.engine.AppendInline(&second.AppendGroup)
+		r.engine.AppendInline(r.Context(), &second.AppendGroup)
 		r.whenLent(func(s *shard) {
 			if second.consumed.Load() != 1 || len(second.answered) > 0 || !s.inline.overlapped {
 				t.Error("the second append must be taken, and wait for the first")
@@ -214,47 +214,44 @@ func TestInlineAppendFollowsQueuedOnes(t *testing.T) {
 		defer s.inbox.mu.Unlock()
 		s.inbox.mu.messages = append(s.inbox.mu.messages, message{group: &first.AppendGroup})
 	})
-	r.engine.AppendInline(&second.AppendGroup)
+	r.engine.AppendInline(r.Context(), &second.AppendGroup)
 	r.shard.inbox.interrupt()
 	if a, b := first.await(), second.await(); a.BaseOffset != 0 || b.BaseOffset != 1 {
 		t.Fatalf("offsets %d (%v) and %d (%v)", a.BaseOffset, a.Err, b.BaseOffset, b.Err)
 	}
 }
 
-func TestAsyncInlineAppendReturnsDuringItsWrite(t *testing.T) {
+func TestInlineAppendOutlivesItsContext(t *testing.T) {
 	for name, durableWrites := range map[string]bool{"durable write": true, "write and fsync": false} {
 		t.Run(name, func(t *testing.T) {
 			r := newInlineRig(t, durableWrites)
-			hung, resume := make(chan struct{}), make(chan struct{})
-			r.disk.ran.Store(new(func(op *disk.Operation) {
-				if isCommit(op) {
-					close(hung)
-					<-resume
-				}
+			ctx, cancel := context.WithCancel(t.Context())
+			resume := make(chan struct{})
+			r.disk.ran.Store(new(func(*disk.Operation) {
+				cancel()
+				<-resume
 			}))
-			for range 100 { // the shard may happen to be awake
-				w := r.newAppend()
+			var w *waiter
+			for tries := 0; ctx.Err() == nil; tries++ { // the shard may happen to be awake
+				if tries == 100 {
+					t.Fatal("the caller never ran an operation")
+				}
+				w = r.newAppend()
 				r.whenLent(func(*shard) {})
-				r.engine.AppendInlineAsync(&w.AppendGroup)
-				select {
-				case <-w.answered:
-					continue
-				case <-hung:
+				if r.engine.AppendInline(ctx, &w.AppendGroup); ctx.Err() == nil {
+					r.must(w.await().Err)
 				}
-				go r.engine.Close(context.Background())
-				select {
-				case <-r.shard.ended:
-					t.Error("the shard ended during the write")
-				case <-time.After(50 * time.Millisecond):
-				}
-				close(resume)
-				r.must(w.await().Err)
-				if _, open := <-r.shard.inline.commits; open {
-					t.Error("the committer has outlived the shard")
-				}
-				return
 			}
-			t.Fatal("the committer never ran a commit")
+			go r.engine.Close(context.Background())
+			select {
+			case <-r.shard.ended:
+				t.Error("the shard ended during the write")
+			case <-time.After(50 * time.Millisecond):
+			}
+			close(resume)
+			r.must(w.await().Err)
+			<-r.shard.ended
+			r.shard.endInlineAppends()
 		})
 	}
 }
@@ -303,7 +300,7 @@ func TestInlineCallsBesideBackgroundWork(t *testing.T) {
 	for offset := range int64(appends) {
 		w := r.newAppend()
 		w.Appends[0].Batch = batchAt(offset)
-		r.engine.AppendInline(&w.AppendGroup)
+		r.engine.AppendInline(r.Context(), &w.AppendGroup)
 		r.must(w.await().Err)
 		cached(offset)
 	}

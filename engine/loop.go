@@ -88,10 +88,7 @@ func (e *Engine) loop(s *shard) {
 		defer release()
 		s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
 	}
-	if s.lendsToCallers() {
-		stop := s.startCommitter()
-		defer stop()
-	}
+	defer s.endInlineAppends()
 	for yieldedAt := s.now; ; {
 		var err error
 		if s.now-yieldedAt < yieldInterval {
@@ -104,7 +101,7 @@ func (e *Engine) loop(s *shard) {
 			yieldedAt = s.now
 		}
 		if err != nil {
-			s.awaitInlineAppend()
+			s.endInlineAppends()
 			e.options.Logger.Error("engine stopping: disk backend failed", "shard", s.number, "error", err)
 		} else if !s.closed && s.halted.Load() {
 			s.abort()
@@ -119,7 +116,7 @@ func (e *Engine) loop(s *shard) {
 // abort ends the shard after Halt, or because the engine has lost the disk of another one. What is in
 // flight comes back first: its memory is somebody else's after that.
 func (s *shard) abort() {
-	s.awaitInlineAppend()
+	s.endInlineAppends()
 	for s.disk.InFlight() > 0 {
 		var err error
 		s.finished, err = s.disk.Wait(s.finished[:0], -1)

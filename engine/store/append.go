@@ -128,13 +128,10 @@ func (l *Log) submit(ctx context.Context, pipeline *Pipeline, offset int64, reco
 	if pipeline != nil {
 		r.group.Series = &pipeline.series
 	}
-	switch {
-	case pipeline != nil:
+	if pipeline == nil {
+		l.store.engine.AppendInline(ctx, &r.group)
+	} else {
 		l.store.engine.Append(&r.group)
-	case ctx.Done() != nil:
-		l.store.engine.AppendInlineAsync(&r.group)
-	default:
-		l.store.engine.AppendInline(&r.group)
 	}
 	return p, nil
 }

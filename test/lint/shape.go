@@ -17,6 +17,7 @@ var unsafePackages = []string{
 	"engine/disk/giouring",        // the same, through the library
 	"engine/disk/internal/system", // a path for openat, without an allocation for each write
 	"internal/base/affinity",      // mbind and prctl
+	"internal/base/blocking",      // whether the goroutine is locked to its thread
 	"internal/base/fsinfo",        // the ioctls of Btrfs
 	"internal/base/stripe",        // the processor's number
 	"test/costtest",               // records that assembly writes
