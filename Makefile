@@ -65,6 +65,8 @@ KILLS ?= 25
 CUTS ?= 60
 STORE_CUTS ?= 10
 BINARY_CUTS ?= 20
+# SHARDS=8 makes `make cut` use eight shards, between which logs keep moving. SHARDS=8,1,4 changes the count at each restart.
+SHARDS ?=
 ROUNDS ?= 10
 SEEDS ?= 2000
 STORM_FRAMES ?= 1000000
@@ -81,7 +83,7 @@ RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNo
 RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/out_of_range handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
-  ShardsOnThreads ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
+  ShardsOnThreads RandomPlacement ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms
@@ -218,10 +220,10 @@ kill: ## the real binary, killed under load, with either disk, one partition and
 cut: export RINGLOG_SOAK = 1
 cut: tools ## power cuts on ext4, XFS and Btrfs under the engine, the store and the broker, and failing disks; needs root on Linux
 	$(GO) test ./test/kit/loopfs -count=1 -v -args -cuts=3
-	$(GO) test ./test/cuttest -count=1 -v -timeout=$(TEST_TIMEOUT) -run 'Cut|Lying' -args -cuts=$(CUTS)
+	$(GO) test ./test/cuttest -count=1 -v -timeout=$(TEST_TIMEOUT) -run 'Cut|Lying' -args -cuts=$(CUTS) -shards=$(SHARDS)
 	$(GO) test ./engine/store -count=1 -v -timeout=$(TEST_TIMEOUT) -run '^TestPowerCut' -args -cuts=$(STORE_CUTS)
 	$(GO) test ./test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
-	  -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks' -args -cuts=$(BINARY_CUTS)
+	  -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks' -args -cuts=$(BINARY_CUTS) -shards=$(SHARDS)
 
 kernels: ## the disk and kill tests under QEMU, on Linux 6.1 and on arm64 with 16 KiB pages; needs Debian or Ubuntu; KERNELS holds flags
 	tools/install-kernels.sh

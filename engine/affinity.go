@@ -33,16 +33,6 @@ func (e *Engine) tailPool(v *volume, slot int) *buffer.Pool {
 	return e.options.Tail
 }
 
-// tailSharers counts the shards of its disk that use the same pool as s, including s.
-func (s *shard) tailSharers() (count int64) {
-	for slot := range max(s.volume.options.Shards, 1) {
-		if s.engine.tailPool(s.volume, slot) == s.options.Tail {
-			count++
-		}
-	}
-	return count
-}
-
 // tailUsers counts the shards of all disks that keep their tails in pool.
 func (e *Engine) tailUsers(pool *buffer.Pool) (count int64) {
 	for _, s := range e.shards {

@@ -115,6 +115,8 @@ type Options struct {
 	// Shards is how many threads with a disk each share the logs, at most
 	// ShardsMax; 0 is 1. It may change from one start to the next.
 	Shards int
+	// Placement says how the logs of each disk are divided among its shards.
+	Placement Placement
 	// Disks, if set, lists the disks and replaces OpenDisk, Shards, Directory and SyncEachFile.
 	Disks []DiskOptions
 	// DiskTimeout is how long an operation may be pending before one of several disks goes offline; 0 is for ever.
@@ -154,6 +156,8 @@ type Options struct {
 	// JournalBytesMax; 0 is none: every commit is then a flush of the segments. It bounds what Tail holds of bytes that the segments do not have
 	// yet, so Tail should be twice as large.
 	JournalBytes int64
+	// FirstJournalBytes, if larger, replaces JournalBytes for the first shard of each disk that has the space for it.
+	FirstJournalBytes int64
 	// FilesFlushMax is up to how many segment files are flushed one by one, side by side; more are
 	// one syncfs. 0 is 8.
 	FilesFlushMax int

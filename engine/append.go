@@ -288,6 +288,7 @@ func (l *Log) place(batch record.Batch) {
 	l.writes.push(l.next)
 	l.noteDirty()
 	l.side.bytes += size
+	l.work.add(s.now, size)
 	l.wantWrites()
 	l.published.next.Store(nextOffset)
 	if l.replication.role.Kind == RoleFollower {

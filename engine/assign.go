@@ -271,7 +271,7 @@ func (e *Engine) createLog(ctx context.Context, spec LogSpec, wanted *volume) (*
 	}
 	fresh := false
 	if err == nil {
-		if _, fresh = v.placement.place(spec.ID); fresh {
+		if _, fresh = e.place(v, spec.ID); fresh {
 			err = e.savePlacement(ctx, v)
 		}
 	}

@@ -39,6 +39,7 @@ func (e *Engine) dropUnopened(errs []error) error {
 		}
 	}
 	e.over.running = len(e.shards)
+	e.beginSharing()
 	return nil
 }
 

@@ -261,17 +261,7 @@ func (b *boot) place(j *job) error {
 	if err != nil {
 		return err
 	}
-	for _, id := range b.logs {
-		if shard, ok := stored[id]; ok && shard < len(b.volume.shards) {
-			p.put(id, shard)
-		}
-	}
-	changed := len(b.logs) != len(stored)
-	for _, id := range b.logs {
-		_, fresh := p.place(id)
-		changed = changed || fresh
-	}
-	if !changed {
+	if !p.restore(b.logs, stored) {
 		p.durable = p.mu.version
 		return nil
 	}
@@ -291,7 +281,7 @@ func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 	file := &b.volume.placement.file
 	file.there, file.bytes = err == nil, int64(len(content))
 	if errors.Is(err, fs.ErrNotExist) {
-		if len(b.logs) > 0 {
+		if len(b.logs) > 0 && !b.volume.placement.byLoad {
 			j.shard.logger.Warn("no placement table: reassigning logs to shards", "logs", len(b.logs))
 		}
 		return nil, nil

@@ -60,7 +60,7 @@ func headroomOf(pool *buffer.Pool) int64 { return min(pool.LimitBytes()/headroom
 func (s *shard) keepHeadroom(kind cacheKind, bytes int64) {
 	_, pool := s.cache(kind)
 	free, headroom := pool.LimitBytes()-pool.InUseBytes()-bytes, headroomOf(pool)
-	if len(s.engine.shards) == 1 || free >= headroom || kind == tailKind && s.engine.tailUsers(pool) == 1 {
+	if s.share.engine == 1 || free >= headroom || kind == tailKind && s.share.tail == 1 {
 		return
 	}
 	if free < headroom/2 {
@@ -134,7 +134,7 @@ func (s *shard) balanceCaches() {
 		// the memory went from a finished read into a cache.
 		if changed && kind == coldKind && s.engine.spare.hungry.Load() > 0 {
 			for _, other := range s.engine.shards {
-				other.inbox.send(message{})
+				other.tellAboutMemory(message{})
 			}
 		}
 	}

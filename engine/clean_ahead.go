@@ -16,7 +16,7 @@ const (
 
 // cleanChunks returns how many chunks a pass may have.
 func (s *shard) cleanChunks() int {
-	share := s.options.Cold.LimitBytes() / cleanMemoryShare / int64(len(s.engine.shards))
+	share := s.options.Cold.LimitBytes() / cleanMemoryShare / s.share.engine
 	return int(min(max(share/coldBytesMax, 2), cleanChunksMax))
 }
 

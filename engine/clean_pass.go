@@ -169,7 +169,7 @@ func (p *cleanPass) awaitSpace() (waited bool, err error) {
 // mapKeys reads the dirty part.
 func (p *cleanPass) mapKeys(segments []*segmentFile) (*compact.Mapper, error) {
 	d, s := p.decision, p.job.shard
-	m := compact.NewMapper(compact.NewKeys(d.From, d.To-d.From, s.options.CleanKeyBytes/int64(len(s.engine.shards))), d.From)
+	m := compact.NewMapper(compact.NewKeys(d.From, d.To-d.From, s.options.CleanKeyBytes/s.share.engine), d.From)
 	m.Transactions = p.log.transactionRules()
 	for _, f := range segments {
 		if f.NextOffset <= d.From || f.BaseOffset >= d.To || m.Full() {

@@ -6,7 +6,7 @@ import "time"
 func (c *cleaner) charge(bytes int64) {
 	s := c.shard
 	if s.options.CleanBytesPerSecond > 0 {
-		rate := max(s.options.CleanBytesPerSecond/int64(len(s.engine.shards)), 1)
+		rate := max(s.options.CleanBytesPerSecond/s.share.engine, 1)
 		c.readyAt = max(c.readyAt, s.now) + time.Duration(float64(bytes)/float64(rate)*float64(time.Second))
 	}
 }

@@ -108,7 +108,7 @@ func (c *coldCache) makeRoom(s *shard, bytes int64) bool {
 	if !s.engine.several() {
 		return true
 	}
-	share := s.options.Cold.LimitBytes() / 2 / int64(max(s.volume.options.Shards, 1))
+	share := s.options.Cold.LimitBytes() / 2 / s.share.disk
 	if bytes > share {
 		return false
 	}

@@ -91,7 +91,7 @@ func (m *dirMove) run(j *job) error {
 	if err := m.obstacle(); err != nil {
 		return err
 	}
-	slot, _ := m.to.placement.place(l.id)
+	slot, _ := s.engine.place(m.to, l.id)
 	m.target.shard = m.to.shards[slot]
 	err := m.copyAndSwitch(j)
 	m.begin(&m.source, m.source.closeFile)

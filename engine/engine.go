@@ -14,8 +14,8 @@ import (
 
 // Engine is the storage engine of one or more disks. Its methods are safe for use by
 // any goroutine; each of its logs lives on one of its shards, which one goroutine
-// drives. Which one is said by the disk's placement table, not by a hash: logs are dealt
-// round, and one can be moved (rule 17).
+// drives. Which one is said by the disk's placement table, not by a hash: see
+// Placement, and rule 17.
 type Engine struct {
 	options   Options
 	volumes   []*volume
@@ -31,6 +31,8 @@ type Engine struct {
 	// drive is how a blocking method waits: nil when loops drive the shards, else
 	// it does a turn of all itself (Stepper).
 	drive func() error
+
+	inUse atomic.Uint64 // a bit for each shard: see shard_share.go
 
 	staging   atomic.Bool // see EnableStaging
 	reclaimer atomic.Pointer[Reclaimer]
@@ -92,7 +94,7 @@ func (e *Engine) notified() {
 	notify := func() {
 		if e := engine.Value(); e != nil {
 			for _, s := range e.shards {
-				s.inbox.send(message{})
+				s.tellAboutMemory(message{})
 			}
 		}
 	}
@@ -291,7 +293,7 @@ func (e *Engine) Open(ctx context.Context, spec LogSpec) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("engine: open %s: %w", spec.Label, err)
 	}
-	_, fresh := v.placement.place(spec.ID)
+	_, fresh := e.place(v, spec.ID)
 	return e.openPlaced(ctx, spec, false, v, fresh)
 }
 

@@ -64,7 +64,7 @@ func (c *fileCheck) begin(s *shard) {
 
 func (c *fileCheck) expire(s *shard) {
 	c.begin(s)
-	c.ownDue, c.budget = true, max(rotationFiles/len(s.engine.shards), 1)
+	c.ownDue, c.budget = true, max(rotationFiles/int(s.share.engine), 1)
 	if c.cursor >= len(s.logs) {
 		c.cursor = 0
 	}

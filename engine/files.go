@@ -33,10 +33,9 @@ type fileCache struct {
 	shortage     error // the last error of one of them
 }
 
-func (c *fileCache) init(limit int) {
-	c.max, c.configured = limit, limit
-	c.opening = make(map[*segmentFile]*jobLock)
-}
+func (c *fileCache) init() { c.opening = make(map[*segmentFile]*jobLock) }
+
+func (c *fileCache) setLimit(limit int) { c.max, c.configured = limit, limit }
 
 // open makes sure that f is open, and closes others to stay within the bound. It stays open up to the job's next wait, and
 // longer only if it is in use: whoever waits before using it pins it.

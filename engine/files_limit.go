@@ -17,7 +17,7 @@ func (c *fileCache) resize(s *shard) (limit int) {
 		c.max = limit - 1
 		return limit
 	}
-	shards := len(s.engine.shards)
+	shards := int(s.share.engine)
 	c.max, limit = c.configured, limit/shards
 	if s.options.FilesOpenAllowed != nil {
 		if allowed := s.options.FilesOpenAllowed() / shards; allowed > 0 && (limit == 0 || allowed < limit) {

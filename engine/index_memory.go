@@ -41,7 +41,7 @@ func (s *shard) indexBytesMax() int64 {
 	if s.options.IndexBytes <= 0 {
 		return defaultIndexBytes
 	}
-	return s.options.IndexBytes / int64(len(s.engine.shards))
+	return s.options.IndexBytes / s.share.engine
 }
 
 // add counts the index of f, which is new, has changed its size or has been sealed, and makes room for it.

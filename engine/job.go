@@ -83,18 +83,27 @@ func (s *shard) runJobs() {
 		j := s.readyJobs[i]
 		j.ready = false
 		s.jobsReady--
-		if j.next == nil { // a coroutine is tied to the thread that creates it, and start may run on the host's
+		if j.next == nil { // a coroutine is tied to the thread that creates it, and start may run on a caller's
 			j.next, j.stop = iter.Pull(func(yield func(struct{}) bool) {
 				j.yield = yield
 				j.run(j)
 			})
 		}
-		if _, running := j.next(); !running {
+		if !s.resume(j) {
 			s.forgetJob(j)
 		}
 	}
 	clear(s.readyJobs)
 	s.readyJobs = s.readyJobs[:0]
+}
+
+// resume runs j until its next wait, and reports whether it goes on after that.
+func (s *shard) resume(j *job) (running bool) {
+	if s.meter.enabled && j.class == scheduler.Background {
+		defer s.meter.exclude(s, s.options.Monotonic())
+	}
+	_, running = j.next()
+	return running
 }
 
 // forgetJob drops ended jobs once they are half of the list: thousands of logs can have a job each.

@@ -23,11 +23,20 @@ const (
 // openRing makes the journal ready: nothing that lies in the file counts, because the
 // checkpoint has a run that no frame in it is of. REQUIRES: the file has been merged.
 func (q *commitJournal) openRing(j *job) error {
-	s := q.shard
-	size := plan.RoundDown(s.options.JournalBytes)
-	if size == 0 {
+	o := &q.shard.options
+	if o.JournalBytes == 0 {
 		return nil
 	}
+	if q.shard.slot == 0 && o.FirstJournalBytes > o.JournalBytes {
+		if err := q.openRingOf(j, plan.RoundDown(o.FirstJournalBytes)); !errors.Is(err, ErrNoJournalSpace) {
+			return err
+		}
+	}
+	return q.openRingOf(j, plan.RoundDown(o.JournalBytes))
+}
+
+func (q *commitJournal) openRingOf(j *job, size int64) error {
+	s := q.shard
 	name := segment.JournalName(s.slot)
 	file, bytes, err := q.openFile(j, name, 0)
 	there, whole := err == nil, false

@@ -56,6 +56,7 @@ type Log struct {
 	recycling            int   // jobs that recycle files which have left the log
 	cleaning             logCleaning
 	timed                timedAppends
+	work                 logWork
 	lacks                stages.Cause   // why the last append that had to wait found no room
 	quarantine           error          // why recovery quarantined the log, or nil
 	corruptRanges        []corruptRange // ranges that were found corrupt; readers of others go on

@@ -65,6 +65,7 @@ func New(options Options) (*Engine, error) {
 	if e.options.DiskTimeout > 0 {
 		go e.watchStalls()
 	}
+	e.startBalancers()
 	return e, nil
 }
 
@@ -86,6 +87,7 @@ func (e *Engine) loop(s *shard) {
 	} else {
 		usage, release := stages.OpenUsage()
 		defer release()
+		s.meter.ownThread = true
 		s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
 	}
 	defer s.endInlineAppends()

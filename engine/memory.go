@@ -19,7 +19,7 @@ func (s *shard) begMemory() {
 	s.begged = true
 	for _, other := range s.engine.shards {
 		if other != s && other.options.Tail == s.options.Tail {
-			other.inbox.send(message{begged: begMemoryBytes})
+			other.tellAboutMemory(message{begged: begMemoryBytes})
 		}
 	}
 }

@@ -17,6 +17,7 @@ type counters struct {
 	commits, commitNanos       atomic.Int64
 	trims, trimNanos           atomic.Int64
 	rolls, evictions           atomic.Int64
+	movedLogs                  atomic.Int64
 	logs, poisoned             atomic.Int64
 	tailBytes                  atomic.Int64
 	indexBytes                 atomic.Int64
@@ -239,6 +240,8 @@ type Metrics struct {
 	BackBytes     int64     // total bytes of write-back: in the segments after they were in the journal
 	PreparedBytes int64     // total zeros, into new rings and, with Options.Prewrite, segments
 	OtherBytes    int64     // total bytes of manifests, checkpoints, indexes, snapshots, merges
+	ShardsInUse   int64     // those that have logs, and the first of each disk
+	MovedLogs     int64     // total logs that have left for another shard of their disk
 	Shards        []Metrics // of each shard, by number; what is above is their sum
 
 	// BackgroundSlowdown is 8 while background work is held to its share of a busy disk, and otherwise 1.
@@ -259,6 +262,9 @@ func (e *Engine) metricsOf(shards []*shard) Metrics {
 	sum := Metrics{Shards: make([]Metrics, len(shards))}
 	for i, s := range shards {
 		sum.Shards[i] = s.counters.metrics(now)
+		if e.usesShard(s) {
+			sum.Shards[i].ShardsInUse = 1
+		}
 		sum.add(&sum.Shards[i])
 		if window := sum.Shards[i].CacheWindow; i == 0 || window < sum.CacheWindow {
 			sum.CacheWindow = window
@@ -298,7 +304,7 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		SegmentsDeleted: c.segmentsDeleted.Load(), FilesRemoved: c.filesRemoved.Load(),
 		RecoveredBytes: c.recoveredBytes.Load(), RecoveryTime: time.Duration(c.recoveredNanos.Load()),
 		WriteGroups: c.writeGroups.Load(), StagedAppends: c.stagedAppends.Load(), RelaxedAppends: c.relaxedAppends.Load(), DirtyBytes: c.dirtyBytes.Load(),
-		Spills: c.spills.Load(), PoisonedShards: c.shardPoisoned.Load(), SpaceRefusals: c.spaceRefusals.Load(),
+		MovedLogs: c.movedLogs.Load(), Spills: c.spills.Load(), PoisonedShards: c.shardPoisoned.Load(), SpaceRefusals: c.spaceRefusals.Load(),
 		DiskBytes: c.space.total.Load(), DiskFreeBytes: c.space.free.Load(), DiskFreeMin: c.space.min.Load(), DiskLow: c.space.low.Load(),
 		BackBytes: c.backBytes.Load(), PreparedBytes: c.preparedBytes.Load(), OtherBytes: c.otherBytes.Load(),
 	}
@@ -393,6 +399,8 @@ func (m *Metrics) add(o *Metrics) {
 	m.Unresponsive = max(m.Unresponsive, o.Unresponsive)
 	m.Backlog = max(m.Backlog, o.Backlog)
 	m.SlowShards += o.SlowShards
+	m.ShardsInUse += o.ShardsInUse
+	m.MovedLogs += o.MovedLogs
 	m.SlowTimes += o.SlowTimes
 	m.Checkpoints += o.Checkpoints
 	m.SegmentsDeleted += o.SegmentsDeleted

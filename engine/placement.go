@@ -9,15 +9,20 @@ import (
 	"ringlog/engine/segment"
 )
 
-// placement is the table that says on which shard of a disk each log lives. New logs go
-// where there are fewest, so that they are dealt round whatever was deleted. A disk with
+// placement is the table that says on which shard of a disk each log lives. A disk with
 // one shard neither reads nor writes it, and leaves what is there for the day
 // when it has more.
+//
+// Under PlaceByLoad the file leaves out the logs of the first shard, so that creating one there writes no table. A file that
+// lists such a log therefore comes from an even placement, and says nothing about the load.
 type placement struct {
+	byLoad bool
+
 	mu struct {
 		sync.Mutex
 		shards  map[LogID]int
 		counts  []int  // logs of each shard
+		last    int    // the shard of the last new log
 		version uint64 // raised by each change
 	}
 
@@ -27,7 +32,8 @@ type placement struct {
 	durable uint64 // version of the file
 }
 
-func (p *placement) init(shards int) {
+func (p *placement) init(shards int, byLoad bool) {
+	p.byLoad = byLoad
 	p.mu.shards = make(map[LogID]int)
 	p.mu.counts = make([]int, shards)
 	p.file = pair{directory: ".", name: segment.PlacementName}
@@ -51,8 +57,13 @@ func (p *placement) of(id LogID) (shard int, ok bool) {
 	return shard, ok
 }
 
-// place returns the shard of a log, and gives it one when it has none.
-func (p *placement) place(id LogID) (shard int, fresh bool) {
+// place returns the slot of a log's shard on v, and gives it one when it has none.
+func (e *Engine) place(v *volume, id LogID) (slot int, fresh bool) {
+	return v.placement.place(id, func(slot int) bool { return e.usesShard(v.shards[slot]) })
+}
+
+// place deals new logs round the shards in use under PlaceByLoad. Otherwise they go where there are fewest.
+func (p *placement) place(id LogID, inUse func(shard int) bool) (shard int, fresh bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.mu.counts) == 1 {
@@ -61,11 +72,15 @@ func (p *placement) place(id LogID) (shard int, fresh bool) {
 	if shard, ok := p.mu.shards[id]; ok {
 		return shard, false
 	}
-	for n, count := range p.mu.counts {
-		if count < p.mu.counts[shard] {
-			shard = n
+	if p.byLoad {
+		shard = (p.mu.last + 1) % len(p.mu.counts)
+		for shard != 0 && !inUse(shard) {
+			shard = (shard + 1) % len(p.mu.counts)
 		}
+	} else {
+		shard = slices.Index(p.mu.counts, slices.Min(p.mu.counts))
 	}
+	p.mu.last = shard
 	p.putLocked(id, shard)
 	return shard, true
 }
@@ -76,6 +91,7 @@ func (p *placement) put(id LogID, shard int) {
 	defer p.mu.Unlock()
 	if old, ok := p.mu.shards[id]; ok {
 		p.mu.counts[old]--
+		p.mu.version++
 	}
 	p.putLocked(id, shard)
 }
@@ -83,8 +99,13 @@ func (p *placement) put(id LogID, shard int) {
 func (p *placement) putLocked(id LogID, shard int) {
 	p.mu.shards[id] = shard
 	p.mu.counts[shard]++
-	p.mu.version++
+	if p.lists(shard) {
+		p.mu.version++
+	}
 }
+
+// lists reports whether the file has the logs of a shard.
+func (p *placement) lists(shard int) bool { return shard != 0 || !p.byLoad }
 
 // forget takes a log out that is gone. The file learns it with the next change.
 func (p *placement) forget(id LogID) {
@@ -96,12 +117,44 @@ func (p *placement) forget(id LogID) {
 	}
 }
 
+// restore places the logs of a disk that has been opened, and reports whether the stored table differs from the result.
+func (p *placement) restore(logs []LogID, stored map[LogID]int) (changed bool) {
+	kept, listed := stored, 0
+	for _, shard := range stored {
+		if !p.lists(shard) {
+			kept = nil
+		}
+	}
+	for _, id := range logs {
+		if shard, ok := kept[id]; ok && shard < len(p.mu.counts) {
+			p.put(id, shard)
+		} else if p.byLoad {
+			p.put(id, shard%len(p.mu.counts))
+		}
+	}
+	for _, id := range logs {
+		if shard, _ := p.place(id, nil); p.lists(shard) {
+			old, ok := stored[id]
+			changed = changed || !ok || old != shard
+			listed++
+		}
+	}
+	if changed = changed || listed != len(stored); changed {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.mu.version++
+	}
+	return changed
+}
+
 // encode returns the file as it should be, and its version.
 func (p *placement) encode() ([]byte, uint64) {
 	p.mu.Lock()
 	table := segment.Placement{Shards: len(p.mu.counts), Logs: make([]segment.Placed, 0, len(p.mu.shards))}
 	for id, shard := range p.mu.shards {
-		table.Logs = append(table.Logs, segment.Placed{LogID: id, Shard: shard})
+		if p.lists(shard) {
+			table.Logs = append(table.Logs, segment.Placed{LogID: id, Shard: shard})
+		}
 	}
 	version := p.mu.version
 	p.mu.Unlock()

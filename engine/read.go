@@ -348,6 +348,9 @@ func (r *readers) done(read *Read) {
 		case p.Log == nil:
 		case r.shard.owns(p.Log):
 			p.Frontiers = p.Log.frontiers()
+			if p.Bytes > 0 {
+				p.Log.work.add(r.shard.now, int64(p.Bytes/readWorkShare))
+			}
 		default:
 			p.Frontiers = p.Log.Frontiers()
 		}

@@ -40,7 +40,7 @@ const (
 func (q *streams) limit(u aheadUrgency) int64 {
 	s := q.readers.shard
 	unit := s.options.Cold.LimitBytes() / aheadShare
-	return max(unit/int64(len(s.engine.shards)), min(unit, coldBytesMax)) * int64(4-u)
+	return max(unit/s.share.engine, min(unit, coldBytesMax)) * int64(4-u)
 }
 
 // share returns the largest buffer that every stream could keep.

@@ -21,7 +21,7 @@ func (l *Log) startRetention() {
 }
 
 func (l *Log) retentionDue() bool {
-	if l.usable() != nil || l.retaining || l.truncation.active {
+	if l.usable() != nil || l.retaining || l.truncation.active || l.leaving {
 		return false
 	}
 	l.followClock()

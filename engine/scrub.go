@@ -44,10 +44,7 @@ type scrubber struct {
 
 func (x *scrubber) init(s *shard) {
 	x.shard = s
-	x.plan = plan.Scrub{BytesPerSecond: s.options.ScrubBytesPerSecond / int64(s.options.Shards), Interval: s.options.ScrubInterval}
-	if s.options.ScrubBytesPerSecond > 0 {
-		x.plan.BytesPerSecond = max(x.plan.BytesPerSecond, 1)
-	}
+	x.plan = plan.Scrub{Interval: s.options.ScrubInterval}
 }
 
 // begin arms the clock.

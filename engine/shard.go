@@ -60,6 +60,9 @@ type shard struct {
 	info     disk.Info
 	hosting  shardHosting
 	inline   shardInline
+	share    shardShare
+	meter    loadMeter
+	dormant  atomic.Bool // it sleeps, and hasNothing
 
 	// These explain slow appends: see timing.go.
 	thread    *stages.Thread // nil under a Stepper
@@ -159,7 +162,6 @@ func newShard(e *Engine, v *volume) *shard {
 
 // beginRun gives the shard the state that precedes the recovery of its disk.
 func (s *shard) beginRun() {
-	e := s.engine
 	s.shardRun = shardRun{
 		names:   make(map[LogID]*Log),
 		opening: make(map[LogID]bool),
@@ -176,7 +178,7 @@ func (s *shard) beginRun() {
 	s.reads.init(s)
 	s.scrubber.init(s)
 	s.device.init(s)
-	s.files.init(max(e.options.FilesOpenMax/e.options.Shards, filesOpenMin))
+	s.files.init()
 }
 
 // openDisk gives the shard its disk, on the thread that will drive it.
@@ -231,6 +233,7 @@ func (s *shard) turn(wait time.Duration) error {
 
 // work is the part of a turn before the wait.
 func (s *shard) work() {
+	s.followUse()
 	s.queue.measure(s)
 	s.takeAndRelay()
 	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,12 @@ var errMoved = errors.New("engine: the log lives on another shard")
 
 // errOtherDisk rejects a move to a shard that would not find the log's files.
 var errOtherDisk = errors.New("engine: the log is on another disk or is moving to one")
+
+// errLogBusy says that an automatic move has left a log alone.
+var errLogBusy = errors.New("engine: the log is being compacted, repaired or truncated, or lacks space")
+
+// moveBatchLogs bounds a moveBatch.
+const moveBatchLogs = 256
 
 // moving is one log on its way from one shard to another (rule 17: only when S = next).
 //
@@ -35,93 +42,178 @@ type moving struct {
 	reads   []*Read
 }
 
-// Move makes a log live on the shard of this number. Appends and reads wait meanwhile, or
-// get an empty answer; the log goes on where it was. The error is ErrUnknownLog, why the log
+// Move makes a log live on the shard of this number, and ends a compaction pass or a repair for that. Appends and reads wait
+// meanwhile, or get an empty answer; the log goes on where it was. The error is ErrUnknownLog, why the log
 // cannot be flushed, or that there is no such shard; the log then stays where it is. It returns
 // when the new place is durable.
 func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 	if number < 0 || number >= len(e.shards) {
 		return fmt.Errorf("engine: there is no shard %d", number)
 	}
-	l, ok := e.registry.get(id)
-	if !ok {
-		return fmt.Errorf("%w: %s", ErrUnknownLog, id)
-	}
-	to := e.shards[number]
-	if err := e.announce(ctx, l, to); err != nil {
-		return err
-	}
-	var from *shard
-	err := e.callOwner(ctx, id, func(j *job) error {
-		from = j.shard
-		if from == to {
-			return nil
-		}
-		return j.shard.moveAway(j, l, to)
-	})
-	if err != nil || from == to {
-		return err
-	}
-	to.volume.placement.put(id, to.slot)
-	if err := e.savePlacement(ctx, to.volume); err != nil {
-		return fmt.Errorf("engine: place %s on shard %d: %w", l.label, number, err)
-	}
-	// Its entry in the old shard's checkpoint stands until the new one's has it.
-	saved := false
-	err = e.call(ctx, to, func(j *job) error {
-		if err := j.awaitArrival(id); err != nil {
+	for {
+		var from *shard
+		l, err := askLog(ctx, e, id, func(j *job, l *Log) (*Log, error) {
+			from = j.shard
+			return l, nil
+		})
+		if err != nil || from.number == number {
 			return err
 		}
-		to.checkpointer.wantCheckpoint(to)
-		err := j.until(func() bool { return !to.checkpointer.writing })
-		saved = err == nil && to.err == nil && !to.checkpointer.failing
-		return err
-	})
-	if err != nil || !saved {
+		if _, err := e.moveLogs(ctx, []*Log{l}, from, e.shards[number], noObstacle); !errors.Is(err, errMoved) {
+			return err
+		}
+	}
+}
+
+// An obstacle returns why a log that could move should stay on its shard, or nil.
+type obstacle func(*Log) error
+
+func noObstacle(*Log) error { return nil }
+
+// longWork is the obstacle of automatic moves: work that a move would end, or that would hold up the log's requests.
+func (l *Log) longWork() error {
+	if l.cleaning.running || l.repair.lock.held || l.corruptionLock.held || l.recycling > 0 || l.truncation.active || l.space.full != nil {
+		return fmt.Errorf("%w: %s", errLogBusy, l.label)
+	}
+	return nil
+}
+
+// moveLogs moves logs between two shards of a disk, and returns how many it has moved and the first error. A log that cannot
+// move stays where it is, and the others go on.
+func (e *Engine) moveLogs(ctx context.Context, logs []*Log, from, to *shard, stays obstacle) (moved int, err error) {
+	for logs := range slices.Chunk(logs, moveBatchLogs) {
+		b := &moveBatch{from: from, to: to, life: from.volume.life.Load(), stays: stays, logs: logs}
+		if failure := b.run(ctx); failure != nil {
+			return moved, failure
+		}
+		moved, err = moved+len(b.moved), cmp.Or(err, b.err)
+	}
+	return moved, err
+}
+
+// moveBatch is logs that move together. They share the writes of checkpoints and of the placement table, which list all logs.
+// Its steps run on the two shards in turn.
+type moveBatch struct {
+	from, to *shard
+	life     *volumeLife
+	stays    obstacle
+
+	logs    []*Log
+	entries []segment.CheckpointLog // of the logs that can move
+	added   []LogID                 // those that the new shard's checkpoint did not have
+	moved   []LogID
+	err     error // why the first log has stayed
+	saved   bool  // the new shard's checkpoint has the moved logs
+}
+
+func (b *moveBatch) run(ctx context.Context) error {
+	e := b.from.engine
+	on := func(s *shard, step func(*job) error) error {
+		return e.call(ctx, s, func(j *job) error {
+			if err := b.life.err(); err != nil { // a disk that was reopened meanwhile knows nothing of the earlier steps
+				return err
+			}
+			return step(j)
+		})
+	}
+	if err := on(b.from, b.selectLogs); err != nil || len(b.logs) == 0 {
 		return err
 	}
-	return e.call(ctx, from, func(*job) error {
-		if _, back := from.names[id]; !back {
-			from.checkpointer.forget(id)
-			if e.epochCheckpoints.Load() { // see segment.MergeCheckpoints
-				from.checkpointer.wantCheckpoint(from)
-			}
+	if err := on(b.to, b.announce); err != nil {
+		return err
+	}
+	if err := on(b.from, b.moveAll); err != nil {
+		return err
+	}
+	if err := e.savePlacement(ctx, b.to.volume); err != nil {
+		return fmt.Errorf("engine: place logs on shard %d: %w", b.to.number, err)
+	}
+	if err := on(b.to, b.confirm); err != nil || !b.saved {
+		return err
+	}
+	return on(b.from, b.release)
+}
+
+// selectLogs drops the logs that cannot move, and takes the checkpoint entries of the others.
+func (b *moveBatch) selectLogs(*job) error {
+	var logs []*Log
+	for _, l := range b.logs {
+		if err := b.from.mayMoveTo(l, b.to, b.stays); err != nil {
+			b.err = cmp.Or(b.err, err)
+			continue
 		}
-		return nil
+		entry, _ := l.checkpointEntry()
+		entry.Limit = noLimit // the log goes on meanwhile, by what its own shard allows
+		logs, b.entries = append(logs, l), append(b.entries, entry)
+	}
+	b.logs = logs
+	return nil
+}
+
+// announce makes the new shard's checkpoint name the logs before the new shard's journal has anything of them: a damaged frame there condemns those that
+// the checkpoint names. Should a log not come, the entry says what was true, and less than that of the shard where it stays.
+func (b *moveBatch) announce(j *job) error {
+	to := b.to
+	if to.err != nil { // it would poison the logs
+		return fmt.Errorf("%w: %w", ErrPoisoned, to.err)
+	}
+	if to.closing {
+		return ErrClosed
+	}
+	for _, entry := range b.entries {
+		if _, here := to.names[entry.LogID]; here { // another move was faster
+			continue
+		}
+		if _, known := to.checkpointer.find(entry.LogID); !known {
+			b.added = append(b.added, entry.LogID)
+		}
+		to.checkpointer.put(entry)
+	}
+	return to.checkpointer.checkpointNow(j)
+}
+
+// moveAll moves the logs side by side, so that they share their fsyncs.
+func (b *moveBatch) moveAll(j *job) error {
+	return j.parallel(len(b.logs), settleWorkers, func(j *job, i int) {
+		if err := b.from.moveAway(j, b.logs[i], b.to, b.stays); err != nil {
+			b.err = cmp.Or(b.err, err)
+		} else {
+			b.moved = append(b.moved, b.logs[i].id)
+		}
 	})
 }
 
-// announce makes the new shard's checkpoint name the log before the new shard's journal has anything of it: a damaged frame there condemns those that
-// the checkpoint names. Should the log not come, the entry says what was true, and less than that of the shard where it stays.
-func (e *Engine) announce(ctx context.Context, l *Log, to *shard) error {
-	var entry segment.CheckpointLog
-	known := false
-	err := e.callOwner(ctx, l.id, func(j *job) error {
-		if known = j.shard == to; known {
-			return nil
+// confirm writes the new shard's checkpoint, with the logs that have come and without the others.
+func (b *moveBatch) confirm(j *job) error {
+	k := &b.to.checkpointer
+	for _, id := range b.added {
+		if !slices.Contains(b.moved, id) {
+			k.forget(id)
 		}
-		if err := j.shard.mayMoveTo(l, to); err != nil {
-			return err
-		}
-		entry, _ = l.checkpointEntry()
-		entry.Limit = noLimit // the log goes on meanwhile, by what its own shard allows
-		return nil
-	})
-	if err != nil || known {
-		return err
 	}
-	return e.call(ctx, to, func(j *job) error {
-		if _, here := to.names[l.id]; here {
-			return nil
+	k.wantCheckpoint(b.to)
+	err := j.until(func() bool { return !k.writing })
+	b.saved = err == nil && b.to.err == nil && !k.failing && !b.to.closing
+	return err
+}
+
+// release drops the old shard's entries, which had to stand until the new one's checkpoint had them.
+func (b *moveBatch) release(*job) error {
+	k := &b.from.checkpointer
+	for _, id := range b.moved {
+		if _, back := b.from.names[id]; !back {
+			k.forget(id)
 		}
-		to.checkpointer.put(entry)
-		return to.checkpointer.checkpointNow(j)
-	})
+	}
+	if b.from.engine.epochCheckpoints.Load() && !b.from.closing { // see segment.MergeCheckpoints
+		k.wantCheckpoint(b.from)
+	}
+	return nil
 }
 
 // moveAway is the old shard's part.
-func (s *shard) moveAway(j *job, l *Log, to *shard) error {
-	if err := s.mayMoveTo(l, to); err != nil {
+func (s *shard) moveAway(j *job, l *Log, to *shard, stays obstacle) error {
+	if err := s.mayMoveTo(l, to, stays); err != nil {
 		return err
 	}
 	// Most of the work while the log goes on.
@@ -133,12 +225,14 @@ func (s *shard) moveAway(j *job, l *Log, to *shard) error {
 			return err
 		}
 	}
-	if err := s.mayMoveTo(l, to); err != nil {
+	if err := s.mayMoveTo(l, to, stays); err != nil {
 		return err
 	}
 	m := &moving{log: l, to: to}
 	passed := false
 	l.leaving = true
+	s.volume.movingLogs.Add(1)
+	defer s.volume.movingLogs.Add(-1)
 	s.engine.redirect(m, s, &call{run: func(*job) error { passed = true; return nil }, ended: make(chan struct{})})
 	err := j.until(func() bool { return passed })
 	for err == nil && !l.atRest() {
@@ -156,10 +250,15 @@ func (s *shard) moveAway(j *job, l *Log, to *shard) error {
 			err = ErrClosed
 		}
 	}
+	if err == nil && s.closing { // shutdown has listed the log as this shard's
+		err = ErrClosed
+	}
 	if err != nil {
 		s.keepLog(m, err)
 		return err
 	}
+	s.volume.placement.put(l.id, to.slot)
+	s.counters.movedLogs.Add(1)
 	return s.handOver(j, m)
 }
 
@@ -177,8 +276,11 @@ func (s *shard) mayMove(l *Log) error {
 }
 
 // mayMoveTo is mayMove for a move to another shard of the disk.
-func (s *shard) mayMoveTo(l *Log, to *shard) error {
+func (s *shard) mayMoveTo(l *Log, to *shard, stays obstacle) error {
 	if err := s.mayMove(l); err != nil {
+		return err
+	}
+	if err := stays(l); err != nil {
 		return err
 	}
 	q := &s.engine.mover
@@ -333,12 +435,26 @@ func (s *shard) arrived(m *moving) {
 		}
 	}
 	for _, read := range m.reads {
-		if m.err != nil {
+		switch {
+		case isClosed(m.err):
 			refuseRead(read, m.err)
-		} else {
+		case m.err != nil || !s.hasLogsOf(read):
+			read.answerEmpty() // the next one goes to where its logs are
+		default:
 			s.handle(message{read: read})
 		}
 	}
+}
+
+// hasLogsOf reports whether all logs of a read that was held are still here, or on their way.
+func (s *shard) hasLogsOf(read *Read) bool {
+	for i := range read.Parts {
+		l := read.Parts[i].Log
+		if s.arrivals[l.id] == nil && (!s.owns(l) || s.names[l.id] != l) {
+			return false
+		}
+	}
+	return true
 }
 
 // adopt makes the log one of this shard's.

@@ -90,7 +90,7 @@ func TestALogThatWaitsForWriteBackMoves(t *testing.T) {
 	}
 	moved := false
 	from.inbox.send(message{call: &call{ended: make(chan struct{}), run: func(j *job) error {
-		err := from.moveAway(j, l, to)
+		err := from.moveAway(j, l, to, noObstacle)
 		moved = err == nil
 		return err
 	}}})
@@ -120,7 +120,7 @@ func TestRequestsDuringAMove(t *testing.T) {
 	canceled, canceledDone := joint(logs[:1], 1<<20, time.Hour)
 	moved := make([]error, 0, 1)
 	c := &call{ended: make(chan struct{}), run: func(j *job) error {
-		moved = append(moved, j.shard.moveAway(j, l, r.step.shards[1]))
+		moved = append(moved, j.shard.moveAway(j, l, r.step.shards[1], noObstacle))
 		return nil
 	}}
 	r.step.shards[0].inbox.send(message{call: c})
@@ -214,7 +214,7 @@ func TestEndDuringAMove(t *testing.T) {
 		r, logs := shardsRig(t, 2, 2)
 		first := r.appendTo(1, 300, logs...)
 		c := &call{ended: make(chan struct{}), run: func(j *job) error {
-			return j.shard.moveAway(j, logs[0], r.step.shards[1])
+			return j.shard.moveAway(j, logs[0], r.step.shards[1], noObstacle)
 		}}
 		r.step.shards[0].inbox.send(message{call: c})
 		for range turns / 2 {
@@ -317,7 +317,7 @@ func TestMoveWaitsForWhatWasSentBefore(t *testing.T) {
 	l, busy := logs[0], logs[2]
 	var moved error
 	c := &call{ended: make(chan struct{}), run: func(j *job) error {
-		moved = j.shard.moveAway(j, l, r.step.shards[1])
+		moved = j.shard.moveAway(j, l, r.step.shards[1], noObstacle)
 		return moved
 	}}
 	r.step.shards[0].inbox.send(message{call: c})

@@ -117,7 +117,7 @@ func TestManyCreationsShareTheTable(t *testing.T) {
 	const count = 1000
 	left := count
 	for n := range count {
-		p.place(numbered(n))
+		p.place(numbered(n), nil)
 		c := &call{ended: make(chan struct{}), run: func(j *job) error {
 			err := p.save(j)
 			left--

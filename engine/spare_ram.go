@@ -195,8 +195,7 @@ func (t *tailCache) offerOldest() {
 	if !lead.wanted || s.options.Cache == nil || s.options.CacheOnlyReads {
 		return
 	}
-	users := s.engine.tailUsers(t.pool)
-	share := t.pool.LimitBytes() / tailLeadShare / max(users, 1)
+	share := t.pool.LimitBytes() / tailLeadShare / s.share.tail
 	bytesMax := min(max(share, t.cleanBytes/busyLeadShare), tailLeadMax)
 	for range tailOffersMax {
 		c := t.oldest
@@ -212,7 +211,7 @@ func (t *tailCache) offerOldest() {
 		if c.log.usable() == nil && !c.segment.gone { // a poisoned log has clean chunks that were never written
 			s.options.Cache.Offer(readcache.Offer{
 				Source: readcache.Appended, File: c.segment.cachedFile(), Position: c.dataStart, Data: c.at(c.dataStart, c.dataEnd), Buffer: c.buffer,
-				Verified: true, QueueBytesMax: min(t.pool.LimitBytes()/tailLeadShare, users*tailLeadMax) + 2*int64(len(c.bytes)),
+				Verified: true, QueueBytesMax: min(t.pool.LimitBytes()/tailLeadShare, s.share.tail*tailLeadMax) + 2*int64(len(c.bytes)),
 			})
 		}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 )
@@ -56,7 +57,11 @@ func (s *Stepper) Turn() error {
 		if shard.disk.InFlight() > 0 {
 			wait = -1
 		}
+		if shard.meter.enabled { // the turns of the others are not its load
+			shard.meter.wake(s.options.Monotonic())
+		}
 		err := shard.turn(wait)
+		shard.meter.sleep(shard)
 		if err != nil || shard.closed {
 			s.finish(shard, err)
 		}
@@ -83,6 +88,13 @@ func (s *Stepper) GroupWrites() {
 		shard.queue.forced = true
 		shard.queue.policy.Saturate()
 	}
+}
+
+// MoveAll moves the logs of one shard to another together, as a balancer does when the load has become light.
+func (s *Stepper) MoveAll(from, to int) error {
+	source := s.shards[from]
+	_, err := s.moveLogs(context.Background(), slices.Clone(source.logs), source, s.shards[to], noObstacle)
+	return err
 }
 
 // NextTimer returns when, on Options.Monotonic, a shard has something to do

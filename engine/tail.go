@@ -234,9 +234,6 @@ func (t *tailCache) crowded() bool {
 
 func (t *tailCache) init(s *shard) {
 	t.shard, t.pool = s, s.options.Tail
-	if s.engine.several() {
-		t.dirtyMax = t.pool.LimitBytes() / 2 / s.tailSharers()
-	}
 }
 
 // allocator returns the shard's access to the pool. Shards that share a pool each keep some free blocks, to avoid its lock.

@@ -35,15 +35,25 @@ type shardHosting struct {
 func (s *shard) wait(wait time.Duration) (err error) {
 	timeout := s.sleepFor(wait)
 	s.noteSleep()
+	s.meter.sleep(s)
+	s.publishUse()
+	dormant := s.hasNothing()
+	if dormant {
+		s.dormant.Store(true)
+	}
 	if s.lendsToCallers() {
 		timeout = s.lendToCallers(timeout)
 	}
 	err = s.waitForDisk(timeout)
+	if dormant {
+		s.dormant.Store(false)
+	}
 	if s.lendsToCallers() {
 		s.takeBack()
 	}
 	s.now = s.options.Monotonic()
 	s.noteWake()
+	s.meter.wake(s.now)
 	if s.hosting.interrupted {
 		s.hosting.interrupted = false
 		s.settle()

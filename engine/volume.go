@@ -44,6 +44,9 @@ type DiskOptions struct {
 	Reopenable bool
 	// Affinity, if set, pins each of the disk's shards. New fails if it cannot; a Stepper takes only the pools.
 	Affinity []ShardAffinity
+	// SpareCores, if set, returns how much more CPU time the process could have used since the previous call. PlaceByLoad
+	// takes no further shard into use without any.
+	SpareCores func() float64
 }
 
 // DiskStatus is the condition of one disk.
@@ -96,6 +99,8 @@ type volume struct {
 	placement placement
 	writes    sharedDevice
 	snapshots heldSnapshots
+
+	movingLogs atomic.Int32 // logs that are leaving one of its shards for another
 
 	// Set during its recovery.
 	namesDurable bool        // the directories of all its logs are synced
@@ -187,7 +192,7 @@ func (e *Engine) addVolume(options DiskOptions) {
 	v.life.Store(newVolumeLife(0))
 	v.fileSystem.Store(e.fileSystem(options.FileSystem))
 	e.volumes = append(e.volumes, v)
-	v.placement.init(max(options.Shards, 1))
+	v.placement.init(max(options.Shards, 1), e.options.Placement == PlaceByLoad)
 	if options.Err != nil {
 		if e.failVolume(v, options.Err); !options.Reopenable {
 			return

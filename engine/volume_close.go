@@ -133,7 +133,7 @@ func (e *Engine) CloseDisk(ctx context.Context, index int) error {
 	for _, s := range e.shards {
 		s.inbox.send(message{}) // a move on another disk notices the failure
 	}
-	for e.mover.uses(v) {
+	for e.mover.uses(v) || v.movingLogs.Load() > 0 { // neither shard would close a log that is between them
 		if err := e.pause(ctx, movePoll); err != nil {
 			return err
 		}
@@ -267,6 +267,7 @@ func (s *shard) dropRun(cause error) {
 	s.tail.closeAllocator()
 	hasty := s.reads.hasty
 	s.beginRun()
+	s.divideBudgets()
 	s.reads.hasty = hasty
 	if s.slot == 0 {
 		s.volume.placement.reset()

@@ -84,6 +84,9 @@ type Config struct {
 	// changed from one start to the next. Default: one per four cores, limited by memory.
 	// It is rounded up so that all disks have the same number.
 	Shards int
+	// ShardPlacement is how a disk's logs are divided among its shards: "load" uses a further shard only while a thread is
+	// saturated, "even" uses all of them, and "random" also keeps moving logs, for tests. Default "load".
+	ShardPlacement string
 	// NetworkEngine is who serves clients: "loop" is event loops, which hand over connections
 	// that move much to goroutines of their own; "gnet" is the same, always with gnet's loops, which are never pinned;
 	// "stream" is goroutines for every connection. Default "loop" on Linux, macOS and FreeBSD.
@@ -111,7 +114,9 @@ type Config struct {
 	// what was appended may be in memory and in no segment; JournalOff has none.
 	// It may be changed from one start to the next. The default is a quarter of the memory for
 	// tails, shared by the shards, between 32 and 512 MiB each, and never more than half of it.
-	JournalBytes int64
+	// With the default, the first shard of each disk gets the journal that its only shard would get.
+	JournalBytes      int64
+	firstJournalBytes int64
 	// DiskFreeBytesMin is how much of the data directory's file system is kept free:
 	// while less is, produces that need new space are refused, so that everything else
 	// finds some. DiskFreeOff keeps nothing free. The default is engine.FreeBytesDefault.
@@ -224,6 +229,7 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.DataDir, defaultDataDir)
 	setDefault(&c.AdminAddr, "127.0.0.1:9644")
 	setDefault(&c.IO, IOAuto)
+	setDefault(&c.ShardPlacement, placeByLoad)
 	setDefault(&c.NetworkEngine, defaultNetworkEngine)
 	setDefault(&c.ScrubBytesPerSecond, defaultScrubBytesPerSecond)
 	setDefault(&c.ScrubInterval, defaultScrubInterval)
@@ -239,7 +245,11 @@ func (c *Config) EnsureDefaults() {
 	c.Shards = spreadShards(c.Shards, len(c.Directories()))
 	setDefault(&c.NetworkLoops, c.defaultLoops())
 	if c.JournalBytes == 0 {
-		c.JournalBytes = newBudget(c.MemoryBytes, c.ColdBytes).journalBytes(c.Shards)
+		b := newBudget(c.MemoryBytes, c.ColdBytes)
+		c.JournalBytes = b.journalBytes(c.Shards)
+		if c.ShardPlacement == placeByLoad {
+			c.firstJournalBytes = b.journalBytes(len(c.Directories()))
+		}
 	}
 	setDefault(&c.DiskFreeBytesMin, engine.FreeBytesDefault)
 	if c.Logger == nil {
@@ -314,6 +324,9 @@ func (c *Config) resolve() (*resolved, error) {
 	}
 	if c.Shards < 1 || c.Shards > engine.ShardsMax {
 		fault(fmt.Errorf("shards: %d is not between 1 and %d", c.Shards, engine.ShardsMax))
+	}
+	if _, known := placements[c.ShardPlacement]; !known {
+		fault(fmt.Errorf("%s: %q is not load, even or random", placementSetting, c.ShardPlacement))
 	}
 	fault(c.checkNetwork())
 	var err error

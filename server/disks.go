@@ -17,6 +17,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
 	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/base/resources"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -261,8 +262,8 @@ func (set *diskSet) diskOptions() ([]engine.DiskOptions, error) {
 	for i, d := range set.disks {
 		root := LogsDirectory(d.path)
 		options := engine.DiskOptions{ID: d.id, Directory: root, Err: d.err, Shards: set.config.Shards / len(set.config.LogDirs),
-			Reopenable: i < len(set.config.LogDirs),
-			Open:       func() (disk.Disk, error) { return backend.Open(root, set.config.IO, backend.Options{}) }}
+			Reopenable: i < len(set.config.LogDirs), SpareCores: new(resources.SpareMeter).Cores,
+			Open: func() (disk.Disk, error) { return backend.Open(root, set.config.IO, backend.Options{}) }}
 		if d.err == nil {
 			info := set.checkFileSystem(root)
 			options.SyncEachFile, options.FileSystem = !info.SyncfsDurable, fileSystemOf(root)

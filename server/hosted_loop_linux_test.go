@@ -21,7 +21,7 @@ func TestLightLoadIsServedOnTheShard(t *testing.T) {
 		t.Skip(noRing)
 	}
 	config := testConfig(t, t.TempDir())
-	config.Shards = 2
+	config.Shards, config.ShardPlacement = 2, "even"
 	s := start(t, config)
 	var onShard atomic.Bool
 	protocol := &frontendtest.Lines{OnLine: func(conn frontend.Conn, frame *buffer.Buffer, _ []byte) error {

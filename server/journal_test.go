@@ -41,6 +41,24 @@ func TestTheDefaultJournalFitsTheMemory(t *testing.T) {
 	}
 }
 
+func TestFirstShardGetsTheJournalOfTheOnlyOne(t *testing.T) {
+	for _, c := range []struct {
+		config Config
+		want   int64
+	}{
+		{Config{}, (512 + 7*64) << 20},
+		{Config{ShardPlacement: "even"}, 8 * 64 << 20},
+		{Config{JournalBytes: 4 << 20}, 8 * 4 << 20},
+		{Config{JournalBytes: JournalOff}, 0},
+	} {
+		c.config.MemoryBytes, c.config.Shards = 4<<30, 8
+		c.config.EnsureDefaults()
+		if got := c.config.allJournalBytes(); got != c.want {
+			t.Errorf("the journals take %d bytes, want %d", got, c.want)
+		}
+	}
+}
+
 func TestJournalBytesAsASetting(t *testing.T) {
 	for value, want := range map[string]int64{"0": JournalOff, "4MiB": 4 << 20, "1 GiB": 1 << 30} {
 		c := Config{MemoryBytes: memoryBytesMin}

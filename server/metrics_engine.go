@@ -56,6 +56,8 @@ var engineMetrics = []metric{
 	{"engine_scrub_last_pass_age_seconds", "Time since the last complete scrub pass, or since startup.", gauge, func(s *sample) float64 { return s.engine.ScrubAge.Seconds() }},
 	{"engine_scrub_progress", "Completed fraction of the current or last scrub pass.", gauge, func(s *sample) float64 { return ratio(s.engine.ScrubDoneBytes, s.engine.ScrubTotalBytes) }},
 	{"engine_oldest_operation_seconds", "Age of the oldest in-flight disk operation, accurate to about a second.", gauge, func(s *sample) float64 { return s.engine.OldestOperation.Seconds() }},
+	{"engine_shards_in_use", "Shards that have logs, including the first shard of each disk.", gauge, func(s *sample) float64 { return float64(s.engine.ShardsInUse) }},
+	{"engine_shard_moves_total", "Logs moved to another shard of their disk.", counter, func(s *sample) float64 { return float64(s.engine.MovedLogs) }},
 	{"engine_slow_shards", "Shards whose disk has not responded for five seconds.", gauge, func(s *sample) float64 { return float64(s.engine.SlowShards) }},
 	{"engine_slow_total", "Disk stalls of five seconds or more.", counter, func(s *sample) float64 { return float64(s.engine.SlowTimes) }},
 	{"engine_disk_moves", "Moves between disks that are queued or running.", gauge, func(s *sample) float64 { return float64(s.moves.Active) }},

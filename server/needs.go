@@ -44,7 +44,7 @@ func (c *Config) Needs() (Needs, error) {
 	n := Needs{
 		LogsDir:      LogsDirectory(r.LogDirs[0]),
 		MemoryBytes:  r.MemoryBytes,
-		JournalBytes: max(r.JournalBytes, 0) * int64(r.Shards),
+		JournalBytes: r.allJournalBytes(),
 		Files:        reserved + segmentFilesMax + connections,
 		FilesMin:     reserved + segmentFilesMin + connections,
 		Threads:      r.busyThreads(),

@@ -121,13 +121,16 @@ var ownSettings = append([]Setting{
 		Documentation: "Disk I/O backend: uring, portable, auto (uring if available), or giouring (io_uring through that library; in releases and in binaries built with make).",
 		set:           func(c *Config, value string) error { c.IO = value; return nil }},
 	{Name: "shards", Default: "one per four cores, limited by memory",
-		Documentation: "Number of storage engine threads. One is enough for one device and up to four cores. Can be changed between restarts.",
+		Documentation: "Number of storage engine threads. Each disk uses one, and more only while a thread is saturated. Can be changed between restarts.",
 		set: func(c *Config, value string) (err error) {
 			if c.Shards, err = strconv.Atoi(value); err != nil {
 				return fmt.Errorf("%q is not a number", value)
 			}
 			return nil
 		}},
+	{Name: placementSetting, Default: placeByLoad,
+		Documentation: "How a disk's partitions are divided among its shards: load (as few shards as the load needs), even (all shards, which costs more fsyncs) or random (moves partitions all the time, for tests).",
+		set:           func(c *Config, value string) error { c.ShardPlacement = value; return nil }},
 	{Name: networkEngineSetting, Default: NetworkLoop,
 		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines), gnet (the same, but always on gnet's loops, which are not pinned to CPUs) or stream (goroutines for every connection).",
 		set:           func(c *Config, value string) error { c.NetworkEngine = value; return nil }},
@@ -174,7 +177,7 @@ var ownSettings = append([]Setting{
 			return err
 		}},
 	{Name: journalSetting, Default: "a quarter of the tail cache, 32MiB to 512MiB per shard",
-		Documentation: "Size of each shard's commit journal (write-ahead log), preallocated on disk. Also limits the data in memory that is not yet in a segment. 0 disables the journal.",
+		Documentation: "Size of each shard's commit journal (write-ahead log), preallocated on disk. By default the shards divide that quarter, but the first shard of a disk gets as much as if it were alone. Also limits the data in memory that is not yet in a segment. 0 disables the journal.",
 		set: func(c *Config, value string) (err error) {
 			if c.JournalBytes, err = units.Bytes(value); err == nil && c.JournalBytes == 0 {
 				c.JournalBytes = JournalOff

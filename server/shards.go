@@ -13,6 +13,20 @@ const (
 	shardTailBytesMin = 256 << 20
 )
 
+const (
+	placementSetting = "ringlog.shard.placement"
+	placeByLoad      = "load"
+)
+
+// placements has the values of Config.ShardPlacement.
+var placements = map[string]engine.Placement{placeByLoad: engine.PlaceByLoad, "even": engine.PlaceEvenly, "random": engine.PlaceRandomly}
+
+// allJournalBytes is what the commit journals of all shards take of the disks.
+func (c *Config) allJournalBytes() int64 {
+	each := max(c.JournalBytes, 0)
+	return each*int64(c.Shards) + max(c.firstJournalBytes-each, 0)*int64(len(c.Directories()))
+}
+
 // availableCores respects CPU affinity and cgroup quotas. It is read before raiseProcs changes GOMAXPROCS.
 var availableCores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 

@@ -96,6 +96,7 @@ func (s *Server) openEngine(context.Context) error {
 	root := disks[0].Directory
 	opened, err := engine.New(engine.Options{
 		Disks:             disks,
+		Placement:         placements[s.config.ShardPlacement],
 		DiskTimeout:       diskFailedAfter,
 		RequestsWait:      s.pools.frames.Contended,
 		DiskFailed:        s.disks.diskFailed,
@@ -110,6 +111,7 @@ func (s *Server) openEngine(context.Context) error {
 		FilesOpenAllowed:  s.descriptors.segmentFilesAllowed,
 		TrimFilesMax:      32,                            // more fsyncs would keep the I/O workers from commits for too long
 		JournalBytes:      max(s.config.JournalBytes, 0), // JournalOff is none
+		FirstJournalBytes: s.config.firstJournalBytes,
 		FreeBytesMin:      freeBytesMin(s.config.DiskFreeBytesMin),
 		RetentionInterval: s.config.millis("log.retention.check.interval.ms"),
 		Logger:            log,
@@ -157,7 +159,7 @@ func (s *Server) noteJournal() {
 		log.Info("there is no commit journal: every commit fsyncs the segments", "setting", journalSetting)
 		return
 	}
-	log.Info("commit journal", "bytes", c.JournalBytes, "shards", c.Shards, "setting", journalSetting)
+	log.Info("commit journal", "bytes", c.JournalBytes, "shards", c.Shards, "total", c.allJournalBytes(), "setting", journalSetting)
 	if !c.budget.journalsFit(c.JournalBytes, c.Shards) {
 		log.Warn("the memory for tails is less than twice the commit journals: appends will wait for write-back before a journal is full",
 			"journals", c.JournalBytes*int64(c.Shards), "tail", c.budget.TailBytes, "setting", journalSetting+" or memory")

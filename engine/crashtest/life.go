@@ -125,6 +125,9 @@ func (l *life) start() error {
 			return l.clock
 		},
 	}
+	if (l.x.config.Seed+uint64(l.depth))%5 >= 3 { // so a restart can also change the placement
+		options.Placement = engine.PlaceByLoad
+	}
 	if l.x.config.Broken != 0 {
 		options = options.Breaking(l.x.config.Broken)
 	}

@@ -167,9 +167,13 @@ func (l *life) flood() error {
 	return nil
 }
 
-// move brings a log to a shard, perhaps the one where it is.
+// move brings a log to a shard, perhaps the one where it is. In some runs the other logs of its shard go with it.
 func (l *life) move(g *logLife) error {
 	to := l.dice.IntN(l.shards)
+	if log, open := l.stepper.Log(g.id); open && log.Shard() != to && l.x.config.Seed%3 == 1 {
+		l.x.note(l, "move %s and the rest of shard %d to shard %d", g.label, log.Shard(), to)
+		return l.tolerate("move the logs beside "+g.label, l.stepper.MoveAll(log.Shard(), to))
+	}
 	l.x.note(l, "move %s to shard %d", g.label, to)
 	return l.tolerate("move "+g.label, l.stepper.Move(context.Background(), g.id, to))
 }

@@ -71,7 +71,7 @@ func newCompacted(t *testing.T) *compacted {
 	c := &compacted{T: t, random: rand.New(rand.NewPCG(seed, 0)), broker: ringlogtest.Start(t, ringlogtest.Options{Flags: strings.Fields(
 		"--set log.cleaner.backoff.ms=20 --set log.retention.check.interval.ms=50 --set log.roll.ms=500 --set log.segment.bytes=1048576 " +
 			"--set log.cleanup.policy=compact --set log.cleaner.min.cleanable.ratio=0 --set log.cleaner.delete.retention.ms=0 " +
-			"--set group.initial.rebalance.delay.ms=0 --set shards=2")})}
+			"--set group.initial.rebalance.delay.ms=0 --set shards=2 --set ringlog.shard.placement=even")})}
 	plain, gzip := kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchCompression(kgo.GzipCompression())
 	producers := []*kgo.Client{c.connect(plain, kgo.DisableIdempotentWrite()), c.connect(gzip, kgo.DisableIdempotentWrite()), c.connect(plain), c.connect(gzip)}
 	c.admin = kadm.NewClient(producers[0])

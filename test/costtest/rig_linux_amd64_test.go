@@ -62,7 +62,7 @@ func avoidFsyncWaits(t *testing.T, o *devcluster.Options) {
 func startRig(t *testing.T, p *program, shards int, o devcluster.Options) *rig {
 	avoidFsyncWaits(t, &o)
 	o.Binary, o.Dir, o.BasePort, o.Nodes = p.path, ringlogtest.KeptOnFailure(t), ringlogtest.ClusterPorts(t), nodes
-	o.Settings = append(append(o.Settings, patient...), fmt.Sprint("shards=", shards), fmt.Sprint("ringlog.network.loops=", lanes))
+	o.Settings = append(append(o.Settings, patient...), fmt.Sprint("shards=", shards), "ringlog.shard.placement=even", fmt.Sprint("ringlog.network.loops=", lanes))
 	o.OnExit = func(_ *devcluster.Node, err error) { t.Error(err) }
 	cluster, err := devcluster.New(o)
 	must(t, err)

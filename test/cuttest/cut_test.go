@@ -47,7 +47,7 @@ func testCuts(t *testing.T, journalBytes int64) {
 		if err := s.tell(fs.MoreCuts); err != nil {
 			t.Fatalf("after %d cuts (%s): %v", s.cuts, s.tally(), err)
 		}
-		t.Logf("cuts after: %s; %s", s.tally(), &s.counts)
+		t.Logf("cuts after: %s; %s; %d moves between shards", s.tally(), &s.counts, s.moves)
 	})
 }
 
@@ -90,6 +90,8 @@ type story struct {
 
 	journalBytes int64
 	lives, cuts  int
+	runs         int
+	moves        int64 // of logs between shards
 	reasons      map[string]int
 	counts       counts
 }

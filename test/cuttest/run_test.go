@@ -1,11 +1,13 @@
 package cuttest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +20,7 @@ import (
 	"ringlog/engine/replica"
 	"ringlog/record"
 	"ringlog/test/kit/loopfs"
+	"ringlog/test/kit/ringlogtest"
 )
 
 const (
@@ -38,12 +41,13 @@ type run struct {
 	once    sync.Once   // the power is cut, or never will be
 	cutting atomic.Bool // answers mean nothing from here on
 	cut     chan struct{}
+	moves   *int64 // of the story
 }
 
 // newRun runs an engine on the story's file system, the power of which is cut by an aim.
 func (s *story) newRun(a aim) (*run, error) {
 	t, fs := s.T, s.fs
-	r := &run{t: t, fs: fs, aim: a, cut: make(chan struct{})}
+	r := &run{t: t, fs: fs, aim: a, moves: &s.moves, cut: make(chan struct{})}
 	for i, name := range []string{"tail", "cold"} {
 		r.pools[i] = buffer.NewPool(name, poolBytes)
 	}
@@ -51,8 +55,13 @@ func (s *story) newRun(a aim) (*run, error) {
 	if err := os.MkdirAll(root, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	var err error
+	shards, err := strconv.Atoi(cmp.Or(ringlogtest.ShardCount(s.runs), "1"))
+	if err != nil {
+		t.Fatalf("-shards: %v", err)
+	}
+	s.runs++
 	r.engine, err = engine.New(engine.Options{
+		Shards: shards, Placement: engine.PlaceRandomly,
 		OpenDisk: func() (disk.Disk, error) {
 			d, err := backend.Open(root, s.mode, backend.Options{})
 			if err != nil {
@@ -109,6 +118,7 @@ func (r *run) end() {
 		if err := r.engine.Close(ctx); err != nil {
 			r.t.Errorf("close: %v", err)
 		}
+		*r.moves += r.engine.Metrics().MovedLogs
 		if ctx.Err() != nil {
 			r.t.Fatalf("the engine does not end: it waits for %v", r.engine.Closing())
 		}

@@ -40,7 +40,7 @@ func TestAllDisksAreFull(t *testing.T) {
 				var err error
 				s.Cluster, err = devcluster.New(devcluster.Options{
 					Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: c.nodes, BasePort: ringlogtest.ClusterPorts(t),
-					Settings: []string{"ringlog.journal.bytes=4MiB", "shards=2", fmt.Sprint("ringlog.disk.free.min.bytes=", c.minimum),
+					Settings: []string{"ringlog.journal.bytes=4MiB", "shards=2", "ringlog.shard.placement=even", fmt.Sprint("ringlog.disk.free.min.bytes=", c.minimum),
 						"log.segment.delete.delay.ms=86400000", "log.retention.check.interval.ms=86400000"},
 					Place: func(n *devcluster.Node) {
 						var paths []string

@@ -35,6 +35,8 @@ type Options struct {
 // Broker is a `ringlog serve` process on a loopback port of its own, which it
 // keeps over restarts.
 type Broker struct {
+	launches int
+
 	Address       string // host:port for Kafka clients
 	AdminAddress  string // host:port of the admin HTTP
 	DataDirectory string
@@ -90,9 +92,10 @@ func (b *Broker) Launch() {
 		"--memory", "256MiB", // several brokers at once, and race builds keep it on the Go heap
 		"--journal-bytes", "4MiB", // is written when it is made, and soon is used round and round
 	}
-	for _, setting := range ShardSettings() {
+	for _, setting := range shardSettings(b.launches) {
 		arguments = append(arguments, "--set", setting)
 	}
+	b.launches++
 	if b.options.IO != "" {
 		arguments = append(arguments, "--io", b.options.IO)
 	}
