@@ -26,6 +26,8 @@
 // it (group.go). A read of several shards asks those that have data (read_multishard.go). What the
 // last run left is read once, before any shard takes a log (boot.go), so the number of shards
 // may change between runs; a log can change its shard at any time (shard_move.go).
+// In a broker, logs stay on the first shard of their disk until its thread is saturated (shard_balance.go,
+// package balance), and only the shards in use divide the engine's budgets (shard_share.go).
 // What belongs to all of them is the registry of open logs and
 // the pools of memory; a shard that has none left asks the others (memory.go).
 //

@@ -39,6 +39,11 @@ func TestPerfScaleReportsAndCleansUpAfterInterrupt(t *testing.T) {
 	if err := json.Unmarshal(output.Bytes(), &report); err != nil || len(report.Points) != 2 || report.Error == "" || len(report.Points[1].Trials[0].Profiles) != 1 {
 		t.Errorf("%v: %s", err, &output)
 	}
+	for _, p := range report.Points {
+		if p.ShardsInUse < 1 || p.ShardsInUse > float64(p.Shards) {
+			t.Errorf("%v of %d shards were in use", p.ShardsInUse, p.Shards)
+		}
+	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}

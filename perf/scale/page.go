@@ -22,9 +22,9 @@ func (r Report) Page() chart.Page {
 func percent(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) }
 
 func (r Report) overview() chart.Table {
-	table := chart.Table{Header: []string{"SHARDS", "MB/S", "MB PER BROKER CPU SECOND", "BROKER CORES", "LIMIT"}}
+	table := chart.Table{Header: []string{"SHARDS", "IN USE", "MB/S", "MB PER BROKER CPU SECOND", "BROKER CORES", "LIMIT"}}
 	for _, p := range r.Points {
-		table.Rows = append(table.Rows, []string{fmt.Sprint(p.Shards), lab.Spread(p.each(Trial.throughput)), lab.Spread(p.each(Trial.efficiency)),
+		table.Rows = append(table.Rows, []string{fmt.Sprint(p.Shards), fmt.Sprint(p.ShardsInUse), lab.Spread(p.each(Trial.throughput)), lab.Spread(p.each(Trial.efficiency)),
 			chart.Number(lab.Median(p.each(Trial.brokerCores))), p.Limit.Stage + lab.Qualifier(p.Runs().Conditions())})
 	}
 	return table
@@ -104,7 +104,11 @@ func (r Report) conditions() []string {
 	w := runs[0].Workload
 	lines := []string{"Figures are the median [minimum..maximum] of the rounds; CPU shares are of all rounds together.",
 		fmt.Sprintf("%s: %s, TCP %s.", w.Title(), runs.Caption(), r.Environment.Congestion), "Setup: " + runs.Terms() + ".", lab.Report{Environment: r.Environment}.Machine()}
-	if shards := r.Points[len(r.Points)-1].Shards * w.Replicas; float64(shards) > r.Cores {
+	most := r.Points[len(r.Points)-1]
+	if most.ShardsInUse < float64(most.Shards) {
+		lines = append(lines, "A broker takes another shard into use only while a shard's thread is saturated and a CPU is idle. To use all of them, pass --broker-set ringlog.shard.placement=even.")
+	}
+	if shards := most.Shards * w.Replicas; float64(shards) > r.Cores {
 		lines = append(lines, fmt.Sprintf("Up to %d shards shared %g cores, which shows their cost but not their speed-up.", shards, r.Cores))
 	}
 	if r.Error != "" {

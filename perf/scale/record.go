@@ -32,7 +32,8 @@ func recordTraces(ctx context.Context, nodes []*devcluster.Node, period time.Dur
 	return group.Wait()
 }
 
-func download(ctx context.Context, url, path string) error {
+// get passes the body of a successful response to read.
+func get(ctx context.Context, url string, read func(io.Reader) error) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -46,12 +47,18 @@ func download(ctx context.Context, url, path string) error {
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("GET %s: %s", url, response.Status)
 	}
-	file, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(file, response.Body)
-	return errors.Join(err, file.Close())
+	return read(response.Body)
+}
+
+func download(ctx context.Context, url, path string) error {
+	return get(ctx, url, func(body io.Reader) error {
+		file, err := os.Create(path)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(file, body)
+		return errors.Join(err, file.Close())
+	})
 }
 
 func readTraces(ctx context.Context, nodes []*devcluster.Node) (profiles []Profile, _ error) {

@@ -33,6 +33,7 @@ type Report struct {
 // Point summarizes one shard count. Figures are medians of the rounds, or 0 if they were not measured.
 type Point struct {
 	Shards      int     `json:"shards"`
+	ShardsInUse float64 `json:"shards_in_use"`
 	MBPerSecond float64 `json:"mb_per_s"`
 	Efficiency  float64 `json:"mb_per_broker_cpu_second"`
 	// EfficiencyRatio compares Efficiency with that of the fewest shards, round by round.
@@ -45,6 +46,7 @@ type Point struct {
 // WriteJSON writes what ringlog plan --measured reads.
 func (r Report) WriteJSON(w io.Writer) error { return json.NewEncoder(w).Encode(r) }
 
+func (t Trial) inUse() float64      { return float64(t.ShardsInUse) }
 func (t Trial) throughput() float64 { return t.Run.Produce.MBPerSecond }
 func (t Trial) efficiency() float64 { return ratio(t.throughput(), t.brokerCores()) }
 
@@ -81,6 +83,7 @@ func newReport(m machine, trials []Trial) Report {
 	for _, shards := range slices.Sorted(maps.Keys(byShards)) {
 		p := Point{Shards: shards, Trials: byShards[shards], Stages: stagesOf(byShards[shards])}
 		p.MBPerSecond, p.Efficiency = lab.Median(p.each(Trial.throughput)), lab.Median(p.each(Trial.efficiency))
+		p.ShardsInUse = lab.Median(p.each(Trial.inUse))
 		r.Points = append(r.Points, p)
 	}
 	r.findSerial()

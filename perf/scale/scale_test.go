@@ -18,7 +18,7 @@ func trialOf(shards int, stages map[string]Samples) Trial {
 	run := lab.Result{Workload: lab.Workload{Producers: 16, Replicas: 1}, Sample: lab.Sample{Seconds: 10,
 		Produce: lab.Flow{Totals: lab.Totals{Records: 1, BatchBytes: 2e9}, MBPerSecond: 200, RecordsPerSecond: 100},
 		Brokers: []lab.Usage{{CPUSeconds: 10, DiskWriteBytes: 2e9}}}}
-	return Trial{Shards: shards, Run: run, Traced: run, Profiles: []Profile{{Stages: stages, LockSeconds: map[string]float64{}}}}
+	return Trial{Shards: shards, ShardsInUse: shards, Run: run, Traced: run, Profiles: []Profile{{Stages: stages, LockSeconds: map[string]float64{}}}}
 }
 
 func TestSerialStageFollowsFromHowWorkSpreads(t *testing.T) {

@@ -82,7 +82,7 @@ func isSerial(name string, fewest, most Point) bool {
 		return false // their number follows the cores, which a sweep cannot vary
 	}
 	if name == shardStage && !slices.ContainsFunc(most.Trials, Trial.saturatesShard) {
-		return false // shards share a thread until the load needs more
+		return false // further shards come into use only when the load needs them
 	}
 	before, after := findStage(fewest.Stages, name), findStage(most.Stages, name)
 	grew := after.Goroutines > before.Goroutines && after.width() >= 1.5*before.width()
@@ -90,9 +90,10 @@ func isSerial(name string, fewest, most Point) bool {
 	return !grew && after.width() <= max(4, float64(most.Shards)/2)
 }
 
+// saturatesShard reports whether a shard was saturated although the load could spread no further.
 func (t Trial) saturatesShard() bool {
 	stages, _ := t.busiest()
-	return stages[shardStage] >= cpuSaturated
+	return stages[shardStage] >= cpuSaturated && t.ShardsInUse >= min(t.Shards, t.Run.Workload.TotalPartitions())
 }
 
 // largestSerial returns nil if there are too few samples to tell.

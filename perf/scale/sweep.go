@@ -14,9 +14,14 @@ import (
 	"ringlog/perf/lab"
 )
 
+// repeatsMax bounds how often a run is repeated with a longer warm-up.
+const repeatsMax = 2
+
 // Trial is one shard count in one round, on new brokers.
 type Trial struct {
 	Shards int `json:"shards"`
+	// ShardsInUse is how many of them had logs at the end of Run, on the broker with the most.
+	ShardsInUse int `json:"shards_in_use"`
 	// Run gives the throughput and CPU cost. Tracing would distort them, so Traced repeats the load.
 	Run    lab.Result `json:"run"`
 	Traced lab.Result `json:"traced_run"`
@@ -114,14 +119,27 @@ func (t *Trial) measure(ctx context.Context, w lab.Workload, cluster *devcluster
 	for _, node := range cluster.Nodes {
 		target.PIDs, target.NativeBrokers = append(target.PIDs, node.PID), append(target.NativeBrokers, node.Native)
 	}
-	target.Observe = func(ctx context.Context, period time.Duration) error {
+	var inUseBefore int
+	target.Observe = func(ctx context.Context, period time.Duration) (err error) {
 		began, before := time.Now(), lab.DeviceBusyTime(dir)
-		err := devcluster.Sleep(ctx, period)
+		if inUseBefore, err = shardsInUse(ctx, cluster.Nodes); err != nil {
+			return err
+		}
+		if err := devcluster.Sleep(ctx, period-time.Since(began)); err != nil {
+			return err
+		}
 		t.DiskBusy = min(1, float64(lab.DeviceBusyTime(dir)-before)/float64(time.Since(began)))
+		t.ShardsInUse, err = shardsInUse(ctx, cluster.Nodes)
 		return err
 	}
-	if t.Run, err = lab.Run(ctx, w, target, progress); err != nil {
-		return err
+	for repeats := 0; ; repeats++ {
+		if t.Run, err = lab.Run(ctx, w, target, progress); err != nil {
+			return err
+		}
+		if t.ShardsInUse <= inUseBefore || repeats == repeatsMax {
+			break
+		}
+		w.WarmUp.Duration += w.Duration.Duration // the load was still spreading over the shards
 	}
 	w.Duration.Duration = min(w.Duration.Duration, tracePeriodMax)
 	target.Observe = func(ctx context.Context, period time.Duration) error { return recordTraces(ctx, cluster.Nodes, period) }

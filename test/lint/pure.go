@@ -11,7 +11,7 @@ import (
 
 // purePackages decide and do nothing else: Step(now, event) → effects. That is
 // what lets a whole cluster be replayed from one seed.
-var purePackages = []string{"meta/...", "engine/replica/...", "engine/plan/...", "engine/resync/...", "engine/compact/...", "engine/journal/...", "engine/model/...", "cluster/controller", "raftctl/raftnode", "cluster/restart", "frontend/kafka/fetchsession/...", "group", "group/assign", "group/txn", "group/share", "group/streams", "admin/health", "admin/lagverdict", "admin/doctor", "group/lag"}
+var purePackages = []string{"meta/...", "engine/replica/...", "engine/plan/...", "engine/balance", "engine/resync/...", "engine/compact/...", "engine/journal/...", "engine/model/...", "cluster/controller", "raftctl/raftnode", "cluster/restart", "frontend/kafka/fetchsession/...", "group", "group/assign", "group/txn", "group/share", "group/streams", "admin/health", "admin/lagverdict", "admin/doctor", "group/lag"}
 
 // impureImports bring in clocks, threads, chance or the outside world.
 var impureImports = map[string]string{

@@ -142,6 +142,9 @@ func (r *run) deploy(basePort int) (err error) {
 		MemoryBytes: int64(d.Brokers*max(2, d.Shards)) * devcluster.NodeMemoryMin,
 		Settings: slices.Concat(settings, []string{fmt.Sprint("shards=", d.Shards), fmt.Sprint("auto.leader.rebalance.enable=", d.Rebalance),
 			"ringlog.journal.bytes=" + map[bool]string{false: "1MiB", true: "0"}[d.NoJournal]})}
+	if d.Shards > 1 && len(d.Previous) == 0 { // a release does not know the setting
+		options.Settings = append(options.Settings, "ringlog.shard.placement=random")
+	}
 	if slices.ContainsFunc(r.plan.Topics, func(t Topic) bool { return t.Tiered }) {
 		options.Settings = append(options.Settings, "ringlog.remote.url=file://"+filepath.Join(r.dir, remoteDir))
 	}
