@@ -288,3 +288,12 @@ func TestTLSClientWithoutItsFirstReplyIsOnlyReset(t *testing.T) {
 		}
 	})
 }
+
+// The loop has decrypted more than the large frame's block takes when it finds that the connection has to move.
+func TestTLSKeepsWhatFollowsALargeFrameWhenItMoves(t *testing.T) {
+	onEachTLSEngine(t, func(t *testing.T, s *tlsScene) {
+		if s.expect(s.send(300<<10, 600<<10, 100)); !s.moved() {
+			t.Error("the connection has stayed on its loop")
+		}
+	})
+}

@@ -1,6 +1,6 @@
 // Package stream serves a frontend.Protocol over TCP with one goroutine per
-// connection that reads and one that writes: the plain way, for bulk
-// connections, for every platform, and where not reading has to mean
+// connection that reads and one that writes: the plain way, for connections
+// that would overload an event loop, for every platform, and where not reading has to mean
 // back-pressure. server calls Listen once per listener; nothing else here is
 // called from outside except through frontend.Conn and frontend.Turn, and Light.
 //
@@ -47,7 +47,7 @@
 //
 // # Time
 //
-// No timer, deadline or clock is touched on the hot path. The reader and the writer count
+// Timeouts need no timer, deadline or clock on the hot path. The reader and the writer count
 // their progress, and the sweep goroutine closes whoever made none for too long.
 //
 // This package is implementation, and can change in any release.

@@ -181,10 +181,10 @@ func (l *Light) verdict(heavy bool) Verdict {
 	return Stay
 }
 
-// receiveMetered is decryptAndReceive, and charges large frames to the loop. Only a connection that has sent one reads the clock.
+// receiveMetered is decryptAndReceive, and charges large frames to the loop. Only a connection that has begun one reads the clock.
 func (l *Light) receiveMetered() (failure error, heavy bool) {
 	r := &l.connection.reader
-	if r.trusted == 0 {
+	if r.trusted == 0 && r.frameBytes <= smallFrameBytesMax {
 		return l.decryptAndReceive()
 	}
 	began := stages.Now()
@@ -320,6 +320,9 @@ func (l *Light) fill() error {
 	}
 	if r.count > 0 {
 		r.adaptReadAhead()
+		if r.frameBytes > smallFrameBytesMax {
+			r.creditProgress(r.frameBytes) // makeRoom would do so only at the next event, which may come after the sweep
+		}
 		c.progress.reads.Add(1)
 		c.listener.options.Metrics.local().BytesIn.Add(int64(r.count))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"testing"
 
 	"ringlog/buffer"
@@ -117,6 +118,65 @@ func TestSmallFramesStayOnAnOverloadedLoop(t *testing.T) {
 	for i, size := range []int{64 << 10, 100, 30 << 10} {
 		if s.Write(frontendtest.Line(size)); s.light.Received(&s.scratch) != stream.Stay {
 			t.Fatalf("frame %d has moved the connection", i)
+		}
+		s.scratch.Overload()
+	}
+}
+
+func TestFirstLargeFrameLeavesAnOverloadedLoop(t *testing.T) {
+	s := startLargeScene(t)
+	defer s.light.Start(s.socket)
+	s.scratch.Overload()
+	var verdict stream.Verdict
+	for piece := range slices.Chunk(frontendtest.Line(1 << 19)[:8<<10], 4<<10) {
+		s.Write(piece)
+		verdict = s.light.Received(&s.scratch)
+	}
+	if verdict != stream.Move {
+		t.Errorf("the verdict is %v", verdict)
+	}
+}
+
+func TestUnendedLongLineLeavesItsLoop(t *testing.T) {
+	m := &manualLoop{carried: make(chan struct{})}
+	dial(t, listen(t, lineSizes{closed: make(chan error, 1)}, stream.Options{Loops: m, LoopFrameBytesMax: 1 << 20}))
+	<-m.carried
+	defer m.light.Start(m.socket)
+	for _, want := range []stream.Verdict{stream.Stay, stream.Move} {
+		m.Write(make([]byte, 20<<10))
+		if verdict := m.light.Received(&m.scratch); verdict != want {
+			t.Fatalf("the verdict is %v, want %v", verdict, want)
+		}
+	}
+}
+
+func TestLoopReadsNothingAfterARejectedLargeFrame(t *testing.T) {
+	m, frames := &manualLoop{carried: make(chan struct{})}, 0
+	protocol := &frontendtest.Lines{OnLine: func(_ frontend.Conn, frame *buffer.Buffer, _ []byte) error {
+		frame.Release()
+		frames++
+		return frontend.ErrMalformed
+	}}
+	dial(t, listen(t, protocol, stream.Options{Loops: m}))
+	<-m.carried
+	defer m.light.Start(m.socket)
+	input := append(frontendtest.Line(40<<10), frontendtest.Line(100)...)
+	for _, piece := range [][]byte{input[:100], input[100:]} {
+		m.Write(piece)
+		m.light.Received(&m.scratch)
+	}
+	if frames != 1 {
+		t.Errorf("the session has received %d frames", frames)
+	}
+}
+
+func TestWholeLargeFrameLeavesAnOverloadedLoop(t *testing.T) {
+	s := startLargeScene(t)
+	defer s.light.Start(s.socket)
+	for _, want := range []stream.Verdict{stream.Stay, stream.Move} {
+		s.Write(frontendtest.Line(64 << 10))
+		if verdict := s.light.Received(&s.scratch); verdict != want {
+			t.Fatalf("the verdict is %v, want %v", verdict, want)
 		}
 		s.scratch.Overload()
 	}

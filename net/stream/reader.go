@@ -46,7 +46,7 @@ const (
 	_ = uint(firstBytes - readAheadBytesMax)
 )
 
-// reader is the read side of a connection, owned by its reader goroutine.
+// reader is the read side of a connection, owned by its event loop or its reader goroutine.
 //
 // Invariant: block.Bytes()[start:end] are bytes that came and were not yet
 // given to the session; block may be nil only when start == end. frameBytes is the length of the
