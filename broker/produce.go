@@ -156,7 +156,7 @@ func (p *Produce) StartAt(receivedAt time.Duration) {
 		p.check(false)
 	case s.wait(p):
 		return
-	case !p.checkInPlace():
+	case !p.mayBeginInPlace() || !p.checkInPlace():
 		c := &p.broker.validationWorkers
 		p.move()
 		s.lend(p)

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/internal/base/limits"
 	"ringlog/internal/base/stripe"
+	"ringlog/record"
 )
 
 const (
@@ -17,6 +18,9 @@ const (
 	// starts it: some 50 µs of work. An event loop has other connections to serve; and
 	// what is handed over costs a wake-up, which is as dear as those 64 KiB.
 	inPlaceBytesMax = 64 << 10
+	// A request with more partitions or records could take many milliseconds, above all if they are rejected.
+	inPlacePartsMax   = 1000
+	inPlaceRecordsMax = 16 << 10
 	// validationWorkersMin is how many checkers there are at least on one processor, so that one
 	// large batch does not keep all others waiting.
 	validationWorkersMin = 2
@@ -58,6 +62,26 @@ type validationWorkers struct {
 type checker struct {
 	first *Sequence
 	run   func() // bound once: a go statement with it allocates nothing
+}
+
+// mayBeginInPlace tells from the batch headers whether the checks could be short enough for an event loop.
+// Compressed bytes count too, because they can take long without producing any output.
+func (p *Produce) mayBeginInPlace() bool {
+	if len(p.Parts) > inPlacePartsMax {
+		return false
+	}
+	var records, compressedBytes int64
+	for i := range p.Parts {
+		batch, _, err := record.Next(p.Parts[i].Records)
+		if err != nil {
+			continue // check rejects it at once
+		}
+		records += max(int64(batch.RecordCount()), 0)
+		if batch.Codec() != record.CodecNone {
+			compressedBytes += int64(len(batch))
+		}
+	}
+	return records <= inPlaceRecordsMax && compressedBytes <= inPlaceBytesMax
 }
 
 func (o *Options) codecWorkers() int {
