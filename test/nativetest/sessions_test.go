@@ -21,17 +21,24 @@ const shortSession = 4 * time.Second
 // first session. That takes three renewals at most.
 func (f *fixture) afterRenewals(kind wire.Kind) <-chan struct{} {
 	var mu sync.Mutex
-	logins, outlived := map[*link]int{}, make(chan struct{})
+	keys, carries, renewals := map[*link][16]byte{}, map[[16]byte]bool{}, map[[16]byte]int{}
+	outlived := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(outlived) })
 	f.setRule(func(p *frame) bool {
 		mu.Lock()
 		defer mu.Unlock()
-		if count, carries := logins[p.link]; p.Kind == kind {
-			logins[p.link] = count
-		} else if carries && p.Kind == wire.KindAuthenticate && !p.request {
-			logins[p.link]++
+		var session wire.Session
+		switch {
+		case p.Kind == kind:
+			carries[keys[p.link]] = true
+		case p.request || p.Code != 0 || p.Kind != wire.KindSession && p.Kind != wire.KindRenewSession:
+		case new(wire.Codec).Decode(p.bytes[wire.HeaderBytes:], &session) == nil:
+			keys[p.link] = session.Key
+			if carries[session.Key] {
+				renewals[session.Key]++
+			}
 		}
-		if logins[p.link] == 3 {
+		if renewals[session.Key] == 3 {
 			finish()
 		}
 		return true
