@@ -62,6 +62,11 @@ func (s *Consumer) lookUpEnds(ctx context.Context, targets commitTargets) (ends 
 
 // checkEnds makes one attempt to prove that no offset is past the end.
 func (s *Consumer) checkEnds(ctx context.Context, targets commitTargets) error {
+	for c := range targets {
+		if s.named(c) && s.client.metadata.current.Load().isDenied(c.Topic) { // the broker may allow it again by now
+			return &PartitionError{c.TopicPartition, ErrDenied}
+		}
+	}
 	ends, err := s.lookUpEnds(ctx, targets)
 	for c, end := range ends {
 		if targets[c] > end {

@@ -63,3 +63,15 @@ func TestPartitionsThatVanishDuringACallbackAreNotUsed(t *testing.T) {
 		})
 	}
 }
+
+// The client cannot find the end of a topic that its metadata hides, but the coordinator may accept the commit.
+func TestOffsetOfAVanishedTopicIsNotCommittedUnchecked(t *testing.T) {
+	withFaultyBroker(t, ConsumerConfig{Group: "g", ManualCommit: true}, func(*faultyBroker) {}, func(t *testing.T, b *faultyBroker, s *Consumer) {
+		pollFor(t, s, time.Second, nil)
+		b.denied.Store(true)
+		<-time.After(2 * metadataMaxAge)
+		if err := s.CommitOffsets(t.Context(), map[TopicPartition]int64{{"t", 0}: 1000}); !errors.Is(err, ErrDenied) || b.committed.Load() != 0 {
+			t.Errorf("got error %v and offset %d, want ErrDenied and 0", err, b.committed.Load())
+		}
+	})
+}
