@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"ringlog/client"
@@ -91,7 +92,12 @@ func (m *member) process(deliveries []delivery) {
 
 // step reports whether the program keeps the consumer.
 func (m *member) step() bool {
-	deliveries, _ := m.poll() // which may be repeated after any error
+	deliveries, err := m.poll() // which may be repeated after any error
+	for _, failure := range partitionErrors(err) {
+		if strings.Contains(failure.Error(), "created again") {
+			m.commitVoidOffset(failure.TopicPartition)
+		}
+	}
 	if m.checkOwned != nil {
 		m.checkOwned(deliveries)
 	}
@@ -134,6 +140,16 @@ func (m *member) step() bool {
 		return m.passTheEnd(pick(r, assigned...))
 	}
 	return true
+}
+
+// commitVoidOffset commits what the program remembers of a deleted topic, of whose successor it has read nothing yet.
+func (m *member) commitVoidOffset(partition client.TopicPartition) {
+	err := m.call("CommitOffsets of a deleted topic", m.run.config.RetryTimeout, func(ctx context.Context) error {
+		return m.consumer.CommitOffsets(ctx, map[client.TopicPartition]int64{partition: 1})
+	})
+	if err == nil || errors.Is(err, client.ErrOffsetOutOfRange) {
+		m.world.failf("wrong result", "%s took an offset of the deleted %v for one of its successor, and got %v", m.name, partition, err)
+	}
 }
 
 // passTheEnd tries to commit an offset past the end, directly or by closing after a Seek. It reports whether the
