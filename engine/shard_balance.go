@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	shuffleInterval = 50 * time.Millisecond
+	shuffleInterval = 20 * time.Millisecond
 	shuffleLogsMax  = 4
 )
 
@@ -66,11 +66,10 @@ func (b *balancer) every(interval time.Duration, step func(context.Context)) {
 func (b *balancer) followLoad(ctx context.Context) {
 	e, v := b.engine, b.volume
 	w := balance.Window{Shards: b.measure(), SpareCores: v.options.SpareCores}
-	status := v.status(e.options.Monotonic())
-	if status.Err != nil || status.Full || status.Stalled { // appends would wait for a log that cannot be flushed
+	if !b.mayMove() {
 		return
 	}
-	w.DeviceSaturated = status.WriteLoad == int(scheduler.Saturated)
+	w.DeviceSaturated = v.status(e.options.Monotonic()).WriteLoad == int(scheduler.Saturated)
 	if w.SpareCores == nil {
 		w.SpareCores = func() float64 { return math.Inf(1) }
 	}
@@ -104,6 +103,12 @@ func (b *balancer) followLoad(ctx context.Context) {
 	}
 }
 
+// mayMove reports whether the disk can flush logs. Otherwise their appends would wait for the move instead of being rejected.
+func (b *balancer) mayMove() bool {
+	status := b.volume.status(b.engine.options.Monotonic())
+	return status.Err == nil && !status.Full && !status.Stalled
+}
+
 // measure returns what the shards have done since the previous call.
 func (b *balancer) measure() []balance.Shard {
 	shards := make([]balance.Shard, len(b.reports))
@@ -131,11 +136,13 @@ func (b *balancer) list(ctx context.Context, s *shard) ([]*Log, []int64) {
 }
 
 func (b *balancer) shuffle(ctx context.Context) {
-	shards := b.volume.shards
-	from, to := shards[rand.IntN(len(shards))], shards[rand.IntN(len(shards))]
-	if status := b.volume.status(b.engine.options.Monotonic()); from == to || status.Full {
+	shards := slices.Clone(b.volume.shards)
+	rand.Shuffle(len(shards), func(i, k int) { shards[i], shards[k] = shards[k], shards[i] })
+	source := slices.IndexFunc(shards, func(s *shard) bool { return s.counters.logs.Load() > 0 })
+	if source < 0 || !b.mayMove() {
 		return
 	}
+	from, to := shards[source], shards[(source+1)%len(shards)]
 	logs, _ := b.list(ctx, from)
 	rand.Shuffle(len(logs), func(i, k int) { logs[i], logs[k] = logs[k], logs[i] })
 	_, _ = b.engine.moveLogs(ctx, logs[:min(len(logs), shuffleLogsMax)], from, to, (*Log).longWork) // those that cannot move stay
