@@ -43,6 +43,21 @@ func TestSmallFrameIsCommittedByOneWrite(t *testing.T) {
 	}
 }
 
+func TestLargeFrameIsCommittedByItsWritesOnAQuickDevice(t *testing.T) {
+	r, w := policyRig(t, LogConfig{})
+	r.fill(2, 4<<20) // preallocates
+	r.log.shard.queue.policy.Calibrate(100 * time.Microsecond)
+	r.pass(time.Second)
+	all := r.readAll(0)
+	clear(w.asked)
+	all = append(all, r.fill(1, plan.PieceBytes*3/2)...)
+	if w.asked[asked{disk.Write, ".journal"}] != 2 || w.asked[asked{disk.Flush, ".journal"}] != 0 {
+		t.Errorf("want two pieces and no fsync: %v", w.asked)
+	}
+	r.again(w.Disk.(*crash.Disk), 1)
+	r.expect(all, r.readAll(0))
+}
+
 func TestDurableWriteDoesNotCoverEarlierFrames(t *testing.T) {
 	r, w := policyRig(t, LogConfig{FlushMessages: 3})
 	r.fill(1, 100)

@@ -10,8 +10,9 @@ import (
 	"ringlog/engine/scheduler"
 )
 
-// A frame becomes durable in one of two ways. On ext4 and XFS, a small frame that is due is written with RWF_DSYNC, which
-// covers only that write; ringlog_engine_journal_flush_seconds then includes the write. Any other frame needs an fsync
+// A frame becomes durable in one of two ways. On ext4 and XFS, a frame that is due is written with RWF_DSYNC if it is small or
+// commits are quick (scheduler.Journal.CombinesFlush). That covers only this write, and
+// ringlog_engine_journal_flush_seconds then includes the write. Any other frame needs an fsync
 // that starts after its write has completed. Frames get there in any order, but replay ends at the first missing one, so
 // a frame is acknowledged, and named in Flushed, only when all earlier frames are durable too.
 
@@ -126,7 +127,7 @@ func (q *commitJournal) acknowledge() {
 }
 
 func (q *commitJournal) inFlight() scheduler.Journal {
-	return scheduler.Journal{Writing: q.writing, Flushing: q.flushing, Unsynced: q.lastPlain > q.flushedTo}
+	return scheduler.Journal{Writing: q.writing, Flushing: q.flushing, Unsynced: q.lastPlain > q.flushedTo, QuickCommits: q.shard.queue.policy.QuickCommits()}
 }
 
 // combineFlush makes the write of f durable by itself if the policy wants that, and reports whether it did.
@@ -138,8 +139,12 @@ func (q *commitJournal) combineFlush(f *frame, bytes int64) bool {
 		}
 		return false
 	}
+	flags := disk.Durable
+	if s.queue.policy.RisksBlocking() {
+		flags |= disk.MayBlock
+	}
 	for i := range f.ops {
-		f.ops[i].op.Flags = disk.Durable
+		f.ops[i].op.Flags = flags
 	}
 	return true
 }

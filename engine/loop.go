@@ -14,7 +14,8 @@ import (
 
 // yieldInterval is how often a busy shard passes through the Go scheduler. After 10 ms without that, the runtime's
 // monitor thread takes the shard's P away in every system call that it sees, and so keeps waking every 20 µs.
-const yieldInterval = 5 * time.Millisecond
+// A locked thread needs two handoffs to yield, which is a tenth of the CPU time under light load, so the interval is close to that limit.
+const yieldInterval = 8 * time.Millisecond
 
 // New opens the disks and drives each shard with a goroutine. Unless the disk is a disk.Parker and the shard is not pinned,
 // that goroutine is locked to its thread, because a ring belongs to one thread.

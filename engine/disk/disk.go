@@ -142,6 +142,9 @@ const (
 	// Durable is a flag of a Write (see Disk.DurableWrites): the bytes written are durable when it
 	// completes (RWF_DSYNC). It promises nothing for other writes, and must not overlap an unflushed one.
 	Durable
+	// MayBlock lets the owner's thread submit a Durable write itself, which saves the wake-up of a worker. In the rare case
+	// that the device finishes the write before its submission returns, Wait then blocks for the fsync.
+	MayBlock
 )
 
 // Watcher is a Disk whose Wait can also serve other descriptors.

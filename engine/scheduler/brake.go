@@ -31,6 +31,7 @@ func (c *commitTimes) add(o commitTimes) {
 
 // Committed takes the time from the write of a frame until its acknowledgement.
 func (s *Shard) Committed(took time.Duration) {
+	s.lastCommit = took
 	if s.fastestCommit == 0 || took < s.fastestCommit {
 		s.fastestCommit = max(took, 1)
 	}

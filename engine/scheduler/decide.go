@@ -101,6 +101,8 @@ type Journal struct {
 	Writing  int  // frames
 	Flushing bool // an fsync
 	Unsynced bool // earlier frames need one
+
+	QuickCommits bool // see Shard.QuickCommits
 }
 
 // StartsFrame reports whether to write the waiting bytes now. During an fsync, frames in parallel would only wait for
@@ -110,6 +112,9 @@ func (j Journal) StartsFrame(waiting int64) bool {
 }
 
 // CombinesFlush reports whether a frame that is due is written with RWF_DSYNC, which saves a round trip through the shard.
+//
+// Where commits are quick, that round trip takes as long as the device's, so frames of any size avoid it. Elsewhere only
+// small ones do: the window would mistake a slow flush inside a write for a queue, and shrink.
 func (j Journal) CombinesFlush(bytes int64) bool {
-	return bytes <= DurableWriteMax && !j.Unsynced
+	return (bytes <= DurableWriteMax || j.QuickCommits) && !j.Unsynced
 }

@@ -37,6 +37,7 @@ type Limits struct {
 	writers    float64 // shards with a notable part of the writes
 	shares     [Classes]share
 	wroteAt    time.Duration // when the last write completed
+	latency    time.Duration // of the fastest recent commit, or 0
 }
 
 // sample is what has been measured over some time.
@@ -121,6 +122,7 @@ func (d *Device) Report(now time.Duration, index int, s *Shard) {
 	if s.probed {
 		d.times = s.times
 	}
+	d.latency = cmp.Or(d.Latency.At(now), d.times.durable)
 	d.window = cmp.Or(d.window, windowStart) + (s.writes.bytes-s.reportedWindow)/int64(max(d.writers, 1))
 	d.window, d.lightMax = min(max(d.window, costMin), windowMax), d.weights.lightMax()
 	d.transferWindow = cmp.Or(d.transferWindow, windowStart) + s.transfers.bytes - s.reportedTransfers

@@ -9,7 +9,8 @@
 //
 // While the device has bandwidth to spare, a batch takes the faster path. That is the journal, with up to four small frames in
 // flight. A batch goes direct if that is about as fast: in a relaxed log, or, without pipelining, on recycled blocks and where
-// the copy takes longer than the trips. thresholds.go has every number, with its reason.
+// the copy takes longer than the trips. A frame includes its fsync if it is small, or if commits are quick
+// ([Journal.CombinesFlush]). thresholds.go has every number, with its reason.
 //
 // # Light and heavy logs
 //

@@ -25,6 +25,8 @@ func (o Operation) Cost() int64 {
 	return max(o.Bytes, costMin)
 }
 
+func (o Operation) largeDurable() bool { return o.Durable && o.Bytes > DurableWriteMax }
+
 func (o Operation) pieces() time.Duration { return time.Duration(max(o.Bytes/plan.PieceBytes, 1)) }
 
 // idleTimes has the time that an idle device takes for each kind of operation, or 0 if that is unknown.
@@ -32,7 +34,8 @@ func (o Operation) pieces() time.Duration { return time.Duration(max(o.Bytes/pla
 // Probes move an estimate slowly, which averages out jitter and pauses. A device can also change by orders of magnitude,
 // and then several operations in a row are far from their estimate. That replaces it, and discards the other estimates.
 type idleTimes struct {
-	small, large, durable time.Duration
+	small, large          time.Duration
+	durable, largeDurable time.Duration
 	smallRead, largeRead  time.Duration
 }
 
@@ -42,6 +45,8 @@ func (t *idleTimes) of(o Operation) *time.Duration {
 		return &t.largeRead
 	case o.Read:
 		return &t.smallRead
+	case o.largeDurable():
+		return &t.largeDurable
 	case o.Durable:
 		return &t.durable
 	case o.Bytes >= largeWrite:
@@ -92,6 +97,12 @@ type stepDetector struct {
 func (d *stepDetector) observe(t *idleTimes, o Operation, took time.Duration) (changed bool) {
 	if o.pieces() > 1 {
 		return false
+	}
+	if o.largeDurable() { // its time depends too much on its size and on the device's cache to show a change
+		if o.Probe {
+			t.add(o, took)
+		}
+		return o.Probe
 	}
 	idle := t.idle(o)
 	if took*stepFactor < idle { // a queue only adds time, so this needs no probe

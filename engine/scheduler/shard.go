@@ -20,6 +20,7 @@ type Shard struct {
 	completedAt time.Duration // or when the shard began to write after being idle
 	resumeAt    time.Duration // no write starts earlier, unless the disk is idle
 	pacedTo     time.Duration
+	lastCommit  time.Duration // how long it took
 }
 
 type unreported struct {
@@ -171,6 +172,15 @@ func (s *Shard) SyncFilesMax(files int) int {
 }
 
 func (s *Shard) shortTrips() bool { return s.times.durable > 0 && s.times.durable < shortTrip }
+
+// QuickCommits reports whether the device has bandwidth to spare, and has recently completed a commit within quickCommit.
+func (s *Shard) QuickCommits() bool {
+	return s.Load == Spare && s.latency > 0 && s.latency <= quickCommit
+}
+
+// RisksBlocking reports whether the shard submits a durable write itself, although it may then have to wait for the fsync.
+// One slow commit ends that, since the device's cache may be full of another writer's data.
+func (s *Shard) RisksBlocking() bool { return s.QuickCommits() && s.lastCommit <= blockedMax }
 
 // FillsFrame reports whether the frame that is being built takes more, although the window may be full. Small frames waste operations.
 func (s *Shard) FillsFrame(framed int64) bool {

@@ -22,7 +22,9 @@ const (
 	// Frames and fsyncs.
 	frameDepth      = 4                       // small frames in flight; more would use up the operations of a small cloud volume
 	frameFill       = plan.PieceBytes * 3 / 4 // with its last entry, a frame is then about one operation
-	DurableWriteMax = 32 << 10                // larger frames gain more from sharing an fsync than from RWF_DSYNC
+	DurableWriteMax = 32 << 10                // larger frames share an fsync, unless commits are quick
+	quickCommit     = targetSlack             // a write that waits for one more such flush still meets the window's target
+	blockedMax      = 2 * quickCommit         // a rare wait of this length delays the shard's other work no more than a busy turn does
 	OverlapBytes    = 2 << 20                 // of direct writes make the cost of their fsync negligible
 	roundFiles      = 2 * plan.FilesFlushMax  // and so do this many files
 	syncDelayShare  = 8                       // a smaller round waits for this part of the time in the queue

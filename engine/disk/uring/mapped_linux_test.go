@@ -71,12 +71,14 @@ func openWatched(t *testing.T) (disk.Disk, *watchedRing) {
 	return d, watched
 }
 
-func TestOwnerDoesNotRunTheFsyncOfADurableWrite(t *testing.T) {
+func TestDurableWriteGoesToAWorkerUnlessItMayBlock(t *testing.T) {
 	d, watched := openWatched(t)
 	defer closeDisk(t, d)
 	file := must(t, d, &disk.Operation{Kind: disk.Open, Path: "journal", Flags: disk.Create}).File
-	must(t, d, &disk.Operation{Kind: disk.Write, Flags: disk.Durable, File: file, Buffer: disk.AlignedBytes(disk.BlockBytes)})
-	if e := watched.write; e.Flags != unix.RWF_DSYNC || e.EntryFlags != entryAsync {
-		t.Errorf("the write was submitted as %+v", e)
+	for flags, want := range map[disk.Flags]uint8{disk.Durable: entryAsync, disk.Durable | disk.MayBlock: 0} {
+		must(t, d, &disk.Operation{Kind: disk.Write, Flags: flags, File: file, Buffer: disk.AlignedBytes(disk.BlockBytes)})
+		if e := watched.write; e.Flags != unix.RWF_DSYNC || e.EntryFlags != want {
+			t.Errorf("a write with flags %#x was submitted as %+v", flags, e)
+		}
 	}
 }

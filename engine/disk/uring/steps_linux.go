@@ -151,8 +151,10 @@ func (d *Disk) act(s *slot) {
 				e.EntryFlags = entryAsync
 			}
 		} else if op.Flags&disk.Durable != 0 {
-			// If the device finishes the write before its submission returns, the submitting thread does the fsync.
-			e.Flags, e.EntryFlags = unix.RWF_DSYNC, entryAsync
+			e.Flags = unix.RWF_DSYNC
+			if op.Flags&disk.MayBlock == 0 {
+				e.EntryFlags = entryAsync
+			}
 		} else if len(op.More) > 0 {
 			s.vector = append(s.vector[:0], iovec(op.Buffer))
 			for _, b := range op.More {
