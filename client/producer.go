@@ -347,7 +347,7 @@ func (p *Producer) add(ctx context.Context, r *Record, to recipient) (*conn, err
 
 // admitsAtOnce reports whether admit would do nothing for another record of the last topic.
 func (p *Producer) admitsAtOnce(bytes int) bool {
-	return !p.closed && len(p.blocked) == 0 && p.hasSpace(bytes) && bytes <= wire.FrameBytesMax && p.view == p.client.metadata.current.Load()
+	return !p.closed && p.hasSpareSpace(bytes) && bytes <= wire.FrameBytesMax && p.view == p.client.metadata.current.Load()
 }
 
 // admit waits until the buffer has room and the topic is known.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,30 @@ func TestLargeRecordIsNotStarved(t *testing.T) {
 		}
 		<-time.After(time.Second)
 		n.check(p.ProduceAsync(ctx, Record{Topic: "t", Value: make([]byte, 18_000)}, nil))
+	})
+}
+
+// A call that waits for space allocates, so the allocations show how many did.
+func TestGoroutinesDoNotTakeTurnsOnceThereIsSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNetwork{bytesPerSecond: 1_000_000}
+		p := n.producer(n.connect(t, Config{}), ProducerConfig{BufferBytes: 100_000})
+		const goroutines, each = 4, 5000
+		allocations := testing.AllocsPerRun(1, func() {
+			var running sync.WaitGroup
+			for range goroutines {
+				running.Go(func() {
+					for range each {
+						_ = p.ProduceAsync(t.Context(), Record{Topic: "t"}, nil)
+					}
+				})
+			}
+			running.Wait()
+		})
+		n.check(p.Flush(t.Context()))
+		if records := float64(goroutines * each); allocations > records/2 || n.stored.Load() != 2*goroutines*each {
+			t.Errorf("%v allocations for %v records; stored %d in two runs", allocations, records, n.stored.Load())
+		}
 	})
 }
 

@@ -43,16 +43,17 @@ var batches sync.Pool
 
 // outbox accounts for a producer's batches. It is guarded by Producer.mu.
 type outbox struct {
-	buffered    int      // bytes
-	blocked     []signal // of the calls that wait for space, oldest first
-	overloaded  bool     // a partition's backlog expires while it is being uploaded
-	created     uint64   // batches
-	settled     uint64   // batches that have a result
-	delivered   uint64   // batches whose callbacks have returned
-	finished    []*batch // waiting for their callbacks
-	deliverable signal
-	flushes     []*flush
-	unreported  error // first failure of a record without a callback, or panic of a callback
+	buffered     int      // bytes
+	blocked      []signal // of the calls that wait for space, oldest first
+	blockedBytes int      // that those calls need
+	overloaded   bool     // a partition's backlog expires while it is being uploaded
+	created      uint64   // batches
+	settled      uint64   // batches that have a result
+	delivered    uint64   // batches whose callbacks have returned
+	finished     []*batch // waiting for their callbacks
+	deliverable  signal
+	flushes      []*flush
+	unreported   error // first failure of a record without a callback, or panic of a callback
 
 	undelivered, undeliveredFailed int // records of the batches that are settled but not delivered
 }
@@ -113,13 +114,17 @@ func (p *Producer) hasSpace(bytes int) bool {
 	return p.buffered+bytes <= p.config.BufferBytes && !p.overloaded
 }
 
-// awaitSpace admits callers in their order of arrival, so that small records cannot starve a large one. It releases the
-// lock while it waits.
+// hasSpareSpace reports whether a record fits beside those of all the calls that wait. If it had to queue behind them
+// even then, busy goroutines would keep the queue from ever emptying, and take turns for each record.
+func (p *Producer) hasSpareSpace(bytes int) bool { return p.hasSpace(p.blockedBytes + bytes) }
+
+// awaitSpace admits the callers that have to wait in their order of arrival, so that small records cannot starve a large
+// one. It releases the lock while it waits.
 func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 	if p.closed {
 		return ErrClosed
 	}
-	if bytes == 0 || len(p.blocked) == 0 && p.hasSpace(bytes) {
+	if bytes == 0 || p.hasSpareSpace(bytes) {
 		return nil
 	}
 	p.release()
@@ -131,6 +136,7 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 	}
 	turn, expired := newSignal(), time.After(p.config.MaxBlock)
 	p.blocked = append(p.blocked, turn)
+	p.blockedBytes += bytes
 	for err == nil && (p.blocked[0] != turn || !p.hasSpace(bytes)) {
 		p.release()
 		p.mu.Unlock()
@@ -145,6 +151,7 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 		}
 		p.mu.Lock()
 	}
+	p.blockedBytes -= bytes
 	p.unblock(turn)
 	if p.closed {
 		return ErrClosed
