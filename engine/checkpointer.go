@@ -469,6 +469,9 @@ func (k *checkpointer) removeEmptied(j *job, r removal) error {
 	if err := k.forgetStaged(j, r); err != nil {
 		return err
 	}
+	if err := j.shard.eraseMoveTraces(j); err != nil {
+		return err
+	}
 	if k.pending[r.path] > 1 { // it is now the proof of a later deletion
 		return nil
 	}
@@ -481,8 +484,16 @@ func (k *checkpointer) removeEmptied(j *job, r removal) error {
 // forgetStaged waits until no checkpoint lists a deleted log, because only then are its staged entries ignored.
 // The first checkpoint after the deletion may have been begun before it.
 func (k *checkpointer) forgetStaged(j *job, r removal) error {
+	if s := j.shard; !r.moved && !s.engine.staging.Load() && !s.volume.hadMoves.Load() {
+		return nil
+	}
+	return k.awaitCheckpoints(j, r.checkpoints+2)
+}
+
+// awaitCheckpoints writes checkpoints until the shard has written count of them in all.
+func (k *checkpointer) awaitCheckpoints(j *job, count int64) error {
 	s := j.shard
-	for (r.moved || s.engine.staging.Load()) && s.counters.checkpoints.Load() < r.checkpoints+2 {
+	for s.counters.checkpoints.Load() < count {
 		if s.closing || s.err != nil {
 			return ErrClosed
 		}

@@ -199,7 +199,7 @@ func (m *dirMove) deliver(j *job) error {
 	m.keepCopy = true
 	e.assigned.put(l.id, m.to)
 	m.from.placement.forget(l.id)
-	s.checkpointer.forget(l.id)
+	s.forgetOnDisk(l.id)
 
 	next, passed := &moving{log: l, to: target}, false
 	e.redirect(next, s, &call{run: func(*job) error { passed = true; return nil }, ended: make(chan struct{})})

@@ -20,6 +20,8 @@ type Log struct {
 
 	// home is the number of the shard to which what is asked of the log is sent.
 	home atomic.Int32
+	// holder is the number of the shard that has the log, or had it last. During a move it differs from home.
+	holder atomic.Int32
 	// paused is set while a move to another disk holds the log's requests.
 	paused atomic.Bool
 

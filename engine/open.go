@@ -88,6 +88,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	s.names[l.id] = l
 	s.logs = append(s.logs, l)
 	l.home.Store(int32(s.number))
+	l.holder.Store(int32(s.number))
 	s.engine.registry.add(l)
 	l.opened(spec.Replicated)
 	l.recall()

@@ -361,7 +361,9 @@ func (r *readers) done(read *Read) {
 		r.shard.engine.spare.filling.Add(-1)
 	}
 	read.state.read = nil
-	read.Done(read)
+	if !r.shard.followLog(read) {
+		read.Done(read)
+	}
 }
 
 // end answers everything when the shard is over.

@@ -443,7 +443,7 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	delete(s.openedBefore, id)
 	delete(s.unrebuildable, id)
 	s.engine.registry.dropUnknown(id)
-	s.checkpointer.forget(id)
+	s.forgetOnDisk(id)
 	s.volume.placement.forget(id)
 	s.checkpointer.remove(s, id, delay)
 	if err := s.discardSpill(j, id); err != nil {

@@ -131,6 +131,7 @@ type shardRun struct {
 	fullSaid     time.Duration     // when it may be said again that there is no space
 	opening      map[LogID]bool    // being opened, created or deleted by a job
 	loads        replicaLoads
+	traces       moveTraces
 
 	surveys       map[LogID]*survey // of logs that the start has merged and nobody has opened yet
 	unrebuildable map[LogID]error   // why their manifests cannot be rebuilt

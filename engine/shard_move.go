@@ -72,7 +72,7 @@ func noObstacle(*Log) error { return nil }
 
 // longWork is the obstacle of automatic moves: work that a move would end, or that would hold up the log's requests.
 func (l *Log) longWork() error {
-	if l.cleaning.running || l.repair.lock.held || l.corruptionLock.held || l.recycling > 0 || l.truncation.active || l.space.full != nil {
+	if l.cleaning.running || l.repair.lock.held || l.corruptionLock.held || l.retaining || l.recycling > 0 || l.truncation.active || l.space.full != nil {
 		return fmt.Errorf("%w: %s", errLogBusy, l.label)
 	}
 	return nil
@@ -160,6 +160,7 @@ func (b *moveBatch) announce(j *job) error {
 	if to.closing {
 		return ErrClosed
 	}
+	to.volume.hadMoves.Store(true)
 	for _, entry := range b.entries {
 		if _, here := to.names[entry.LogID]; here { // another move was faster
 			continue
@@ -188,7 +189,7 @@ func (b *moveBatch) confirm(j *job) error {
 	k := &b.to.checkpointer
 	for _, id := range b.added {
 		if !slices.Contains(b.moved, id) {
-			k.forget(id)
+			b.to.forgetMoved(id)
 		}
 	}
 	k.wantCheckpoint(b.to)
@@ -199,14 +200,13 @@ func (b *moveBatch) confirm(j *job) error {
 
 // release drops the old shard's entries, which had to stand until the new one's checkpoint had them.
 func (b *moveBatch) release(*job) error {
-	k := &b.from.checkpointer
 	for _, id := range b.moved {
 		if _, back := b.from.names[id]; !back {
-			k.forget(id)
+			b.from.forgetMoved(id)
 		}
 	}
 	if b.from.engine.epochCheckpoints.Load() && !b.from.closing { // see segment.MergeCheckpoints
-		k.wantCheckpoint(b.from)
+		b.from.checkpointer.wantCheckpoint(b.from)
 	}
 	return nil
 }
@@ -376,6 +376,7 @@ func (s *shard) letGo(l *Log) {
 	entry.Limit = max(entry.Limit, f.limit) // what this shard has allowed, the next one may use
 	s.checkpointer.put(entry)
 	s.checkpointer.dirty = true
+	s.traces.sequence = s.journal.sequence
 	delete(s.names, l.id)
 	s.logs = without(s.logs, l)
 	if i := slices.Index(s.journal.trim.logs, l); i >= 0 {
@@ -393,6 +394,7 @@ func (s *shard) letGo(l *Log) {
 	s.counters.logs.Add(-1)
 	s.counters.corruptRanges.Add(-l.corruptRangesCounted)
 	l.scrubbed = 0
+	l.trimmed.queued = false
 	l.fileCheck = logFileCheck{at: l.fileCheck.at}
 }
 
@@ -462,6 +464,7 @@ func (s *shard) adopt(m *moving) {
 	l := m.log
 	l.shard, l.writes.epochs = s, epochVersion{}
 	l.leaving = false
+	l.holder.Store(int32(s.number))
 	s.names[l.id] = l
 	s.logs = append(s.logs, l)
 	s.indexes.addLog(l)
@@ -547,6 +550,24 @@ func (s *shard) cancelHeld(read *Read) bool {
 	return false
 }
 
+// followLog sends a read of one log after that log, if it got nothing because the log has left. Without a wait, an empty
+// answer would say that there are no records.
+func (s *shard) followLog(read *Read) (sent bool) {
+	if len(read.Parts) != 1 || read.Wait > 0 {
+		return false
+	}
+	p := &read.Parts[0]
+	if p.Bytes > 0 || p.Err != nil || p.Log == nil || s.owns(p.Log) || p.Log.paused.Load() {
+		return false
+	}
+	return s.engine.sendToLog(p.Log, message{read: read})
+}
+
+// holdsUpMove reports whether a log's requests wait for the job, because the log is about to move.
+func (j *job) holdsUpMove() bool {
+	return slices.ContainsFunc(j.views, func(v jobView) bool { return v.log.leaving })
+}
+
 // answerEmpty gives a read back with nothing.
 func (r *Read) answerEmpty() {
 	for i := range r.Parts {
@@ -575,5 +596,5 @@ func (j *job) awaitArrival(id LogID) error {
 // owns says whether l lives here and is not about to leave. Whoever finds that it is not leaves
 // everything of it alone but its published frontiers.
 func (s *shard) owns(l *Log) bool {
-	return len(s.engine.shards) == 1 || int(l.home.Load()) == s.number && !l.paused.Load()
+	return len(s.engine.shards) == 1 || int(l.home.Load()) == s.number && int(l.holder.Load()) == s.number && !l.paused.Load()
 }

@@ -39,7 +39,7 @@ func (q *transferQueue) promoteUrgent() {
 	background := &q.queues[scheduler.Background]
 	for range background.count {
 		t := background.pop()
-		if urgent := t.job.urgent; urgent != nil && urgent() {
+		if urgent := t.job.urgent; urgent != nil && urgent() || t.job.holdsUpMove() {
 			t.class = scheduler.Foreground
 		}
 		q.queues[t.class].push(t)

@@ -128,7 +128,9 @@ func (q *rewriteQueue) add(l *Log) {
 			if s.mayShrink(l) && !l.cleaning.running && l.rewriteDue() {
 				l.rewriteTrimmed(j)
 			}
-			l.trimmed.queued = false
+			if s.holds(l) { // otherwise it may belong to another goroutine
+				l.trimmed.queued = false
+			}
 		}
 		q.running = false
 	})

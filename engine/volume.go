@@ -101,6 +101,7 @@ type volume struct {
 	snapshots heldSnapshots
 
 	movingLogs atomic.Int32 // logs that are leaving one of its shards for another
+	hadMoves   atomic.Bool  // such a move has been begun: see moveTraces
 
 	// Set during its recovery.
 	namesDurable bool        // the directories of all its logs are synced
