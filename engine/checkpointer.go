@@ -190,6 +190,14 @@ func (k *checkpointer) wantCheckpoint(s *shard) {
 	})
 }
 
+// requestCheckpoint is wantCheckpoint, and waits until that checkpoint is written or has failed. Later ones may follow without a pause.
+func (k *checkpointer) requestCheckpoint(j *job) error {
+	written := &j.shard.counters.checkpoints
+	enough := written.Load() + 2 // the next one may have been begun already
+	k.wantCheckpoint(j.shard)
+	return j.until(func() bool { return !k.writing || written.Load() >= enough })
+}
+
 // failLimited poisons the logs whose next write waits for the checkpoint that
 // could not be written: their users would hear nothing for as long as the
 // disk fails. A shortage ends by itself, so they wait on.
@@ -283,8 +291,11 @@ func (k *checkpointer) replace(j *job) error {
 	s.short, k.retry.pause = nil, 0
 	q.releaseTo(oldest)
 	for _, r := range limits {
+		l := r.file.log  // the file may be gone: retention can delete the segment in which the fsynced batches end
+		if !s.holds(l) { // it was closed or has moved meanwhile
+			continue
+		}
 		r.file.limit = max(r.file.limit, r.limit)
-		l := r.file.log // the file may be gone: retention can delete the segment in which the fsynced batches end
 		l.writes.unrecorded, l.writes.epochs = false, r.epochs
 		l.wantWrites()
 	}
@@ -497,8 +508,7 @@ func (k *checkpointer) awaitCheckpoints(j *job, count int64) error {
 		if s.closing || s.err != nil {
 			return ErrClosed
 		}
-		k.wantCheckpoint(s)
-		err := j.until(func() bool { return !k.writing })
+		err := k.requestCheckpoint(j)
 		if err == nil && k.failing {
 			err = j.sleep(removeLook)
 		}

@@ -192,8 +192,7 @@ func (b *moveBatch) confirm(j *job) error {
 			b.to.forgetMoved(id)
 		}
 	}
-	k.wantCheckpoint(b.to)
-	err := j.until(func() bool { return !k.writing })
+	err := k.requestCheckpoint(j)
 	b.saved = err == nil && b.to.err == nil && !k.failing && !b.to.closing
 	return err
 }
@@ -303,12 +302,12 @@ func (e *Engine) redirect(m *moving, from *shard, fence *call) {
 }
 
 // atRest says whether nothing of the log is under way on its shard any more: all is flushed to its
-// segments, and no job, operation or list of the shard knows it.
+// segments, and no job, operation or list of the shard knows it. It does not wait for a checkpoint, because
+// checkpoints can follow each other without a pause.
 func (l *Log) atRest() bool {
-	s := l.shard
 	return l.usable() == nil && l.flushedAll() &&
 		l.writes.count == 0 && !l.writes.queued && !l.lazy.listed && !l.isChanged && !l.replication.listed &&
-		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.checkpointer.lock.held &&
+		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 &&
 		l.inFlight == 0 && !l.inWriteQueue()
 }
 

@@ -137,3 +137,38 @@ func TestMovesEndSoonUnderLoad(t *testing.T) {
 		})
 	}
 }
+
+// Busy logs in recycled segments, new logs and new leader epochs all ask for checkpoints.
+func TestLogMovesWhileCheckpointsFollowEachOther(t *testing.T) {
+	r := newLoadRig(t, PlaceByLoad, 1)
+	l, from, to := r.open[0], r.step.shards[0], r.step.shards[1]
+	r.appendTo(1, 200, l)
+	r.beginMove(l, 1, 0)
+	for turns := 0; l.shard != to; turns++ {
+		from.checkpointer.wantCheckpoint(from)
+		if err := r.step.Turn(); err != nil || turns == 1000 {
+			t.Fatalf("the log has not moved after %d turns: %v; its appends wait: %t", turns, err, l.leaving)
+		}
+	}
+	l.writes.unrecorded = true
+	if r.settle(); !l.writes.unrecorded {
+		t.Error("the old shard's checkpoint has changed the log")
+	}
+}
+
+func TestMoveEndsWhileTheNewShardKeepsWritingCheckpoints(t *testing.T) {
+	const checkpointsMax = 200
+	r := newLoadRig(t, PlaceByLoad, 1)
+	to := r.step.shards[1]
+	written := &to.counters.checkpoints
+	to.start("ask for checkpoints", func(j *job) {
+		to.checkpointer.wantCheckpoint(to)
+		for seen := written.Load(); seen < checkpointsMax && !j.abandoned; seen = written.Load() {
+			to.checkpointer.wantCheckpoint(to)
+			_ = j.until(func() bool { return written.Load() > seen }) // an error ends the loop
+		}
+	})
+	if r.move(r.open[0], 1); written.Load() >= checkpointsMax {
+		t.Error("the move has waited for a pause between checkpoints")
+	}
+}
