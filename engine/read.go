@@ -342,6 +342,7 @@ func (p *ReadPart) took(left *int, empty *bool) {
 
 // done gives the read back to its owner.
 func (r *readers) done(read *Read) {
+	var newHomes uint64 // of the logs that have left
 	for i := range read.Parts {
 		p := &read.Parts[i]
 		switch {
@@ -353,6 +354,7 @@ func (r *readers) done(read *Read) {
 			}
 		default:
 			p.Frontiers = p.Log.Frontiers()
+			newHomes |= 1 << p.Log.Shard()
 		}
 		p.read = nil
 	}
@@ -363,6 +365,7 @@ func (r *readers) done(read *Read) {
 	read.state.read = nil
 	if !r.shard.followLog(read) {
 		read.Done(read)
+		r.shard.engine.relayOn(newHomes)
 	}
 }
 

@@ -1,5 +1,7 @@
 package engine
 
+import "math/bits"
+
 const (
 	// relayMessagesMax is the most messages that a turn may have taken for its shard to count as idle.
 	relayMessagesMax = 8
@@ -22,6 +24,13 @@ func (l *Log) Shard() int { return int(l.home.Load()) }
 func (s *shard) relay() (ran bool) {
 	relay := s.engine.relay.Load()
 	return relay != nil && (*relay)(int(s.number), len(s.taken) <= relayMessagesMax)
+}
+
+// relayOn wakes a bit set of shards. A callback that ran on a log's old shard has left its work for the new one.
+func (e *Engine) relayOn(shards uint64) {
+	for ; shards != 0; shards &= shards - 1 {
+		e.shards[bits.TrailingZeros64(shards)].inbox.send(message{})
+	}
 }
 
 // relayElsewhere passes on the work of a shard that ends, or that may block while it closes its disk.

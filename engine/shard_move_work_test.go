@@ -172,3 +172,16 @@ func TestMoveEndsWhileTheNewShardKeepsWritingCheckpoints(t *testing.T) {
 		t.Error("the move has waited for a pause between checkpoints")
 	}
 }
+
+// The callback of a follower's read asks for the relay of each log's shard, which may sleep.
+func TestReadThatEndsOnTheOldShardWakesTheNewOne(t *testing.T) {
+	r := newLoadRig(t, PlaceByLoad, 2)
+	r.move(r.open[0], 1)
+	r.move(r.open[1], 1)
+	r.settle()
+	read, done := joint(r.open, 0, 0)
+	r.step.shards[0].reads.done(read)
+	if *done != 1 || r.step.shards[1].inbox.empty() {
+		t.Errorf("the read was answered %d times, and the new shard was not woken", *done)
+	}
+}
