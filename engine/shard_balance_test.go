@@ -335,3 +335,19 @@ func TestRandomPlacementUnderLoad(t *testing.T) {
 		t.Log(e.Metrics().MovedLogs, "moves")
 	})
 }
+
+// Shutdown lists a shard's logs when it begins, so a log that has not left by then must stay.
+func TestLogStaysOnAShardThatCloses(t *testing.T) {
+	r := newLoadRig(t, PlaceByLoad, 1)
+	l, first := r.open[0], r.step.shards[0]
+	stays := func(*Log) error {
+		if l.side.saved.offset == l.next.offset && l.next.offset > 0 { // the last check: this call comes before the fence
+			first.post(func(*job) error { first.closing = true; return nil })
+		}
+		return nil
+	}
+	r.appendTo(1, 200, l)
+	if moved, err := r.step.moveLogs(r.Context(), r.open, first, r.step.shards[1], stays); moved != 0 || !errors.Is(err, ErrClosed) || l.Shard() != 0 {
+		t.Errorf("%d moved: %v", moved, err)
+	}
+}

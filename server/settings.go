@@ -143,7 +143,7 @@ var ownSettings = append([]Setting{
 			return nil
 		}},
 	{Name: affinitySetting, Default: "off",
-		Documentation: "Pin shards and event loops to CPUs and keep their memory on the same NUMA node: off, auto, or a CPU list such as 2-5,8. Needs Linux.",
+		Documentation: "Pin shards and event loops to CPUs and keep their memory on the same NUMA node: off, auto, or a CPU list such as 2-5,8. Needs Linux. On two cores shared with the load it gained nothing, and cost 15 to 40 % of the peak rate.",
 		set:           func(c *Config, value string) error { c.CPUAffinity = value; return nil }},
 	{Name: zeroCopySetting, Default: "true",
 		Documentation: "Send cached records of busy partitions to plaintext consumers and followers without copying them. Needs Linux and transparent huge pages.",
