@@ -294,7 +294,10 @@ func TestDiskClosesDuringAMove(t *testing.T) {
 	for turns, moved := 0, false; !moved; turns++ {
 		r := newLoadRig(t, PlaceByLoad, 1)
 		l := r.open[0]
-		r.appendTo(1, 200, l)
+		r.step.SetConfig(l, LogConfig{SegmentBytes: 4096})
+		for range 4 { // the old shard closes their files one by one
+			r.appendTo(1, 3000, l)
+		}
 		r.step.shards[0].post(func(j *job) error { return j.shard.moveAway(j, l, r.step.shards[1], noObstacle) })
 		for range turns {
 			if err := r.step.Turn(); err != nil {
