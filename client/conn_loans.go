@@ -90,9 +90,9 @@ func (c *conn) writeWithLoans(out []byte) (written int, err error) {
 // writeParts writes c.parts, with one system call if the socket can.
 func (c *conn) writeParts() error {
 	defer clear(c.parts)
-	if plain, ok := c.socket.(*watchedSocket); ok && c.reports.Load() {
+	if plain := c.plainSocket(); plain != nil && c.reports.Load() {
 		c.unwritten = c.parts
-		_, err := c.unwritten.WriteTo(plain.Conn)
+		_, err := c.unwritten.WriteTo(plain)
 		return err
 	}
 	for _, part := range c.parts {
@@ -101,4 +101,13 @@ func (c *conn) writeParts() error {
 		}
 	}
 	return nil
+}
+
+// plainSocket returns nil if TLS or Config.DialContext has wrapped the socket. A wrapper that embeds a TCPConn inherits
+// its vectored write, which would bypass the wrapper's Write.
+func (c *conn) plainSocket() (plain *net.TCPConn) {
+	if watched, ok := c.socket.(*watchedSocket); ok {
+		plain, _ = watched.Conn.(*net.TCPConn)
+	}
+	return plain
 }

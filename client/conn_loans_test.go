@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"math/rand/v2"
+	"net"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -55,5 +56,24 @@ func TestLoansAreWrittenInOrder(t *testing.T) {
 	count, err := c.writeWithLoans(out)
 	if count != len(out) || err != nil || !bytes.Equal(written, want) || c.loansEnded.Load() != 5 {
 		t.Errorf("wrote %d of %d bytes, %d of %d with loans, and ended %d loans: %v", count, len(out), len(written), len(want), c.loansEnded.Load(), err)
+	}
+}
+
+// wrappedSocket is what a DialContext returns that meters or encrypts. It inherits the vectored write of its TCPConn.
+type wrappedSocket struct {
+	*net.TCPConn
+	written bytes.Buffer
+}
+
+func (s *wrappedSocket) Write(data []byte) (int, error) { return s.written.Write(data) }
+
+func TestLoansGoThroughTheWriteOfAWrappedSocket(t *testing.T) {
+	socket := &wrappedSocket{TCPConn: new(net.TCPConn)}
+	c := &conn{socket: &watchedSocket{Conn: socket}}
+	c.reports.Store(true)
+	c.writingLoans = []loan{{len("header "), []byte("batch ")}}
+	_, err := c.writeWithLoans([]byte("header ping"))
+	if got, want := socket.written.String(), "header batch ping"; got != want || err != nil {
+		t.Errorf("Write got %q, want %q: %v", got, want, err)
 	}
 }
