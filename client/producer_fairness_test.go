@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -23,6 +24,24 @@ func TestLargeRecordIsNotStarved(t *testing.T) {
 		}
 		<-time.After(time.Second)
 		n.check(p.ProduceAsync(ctx, Record{Topic: "t", Value: make([]byte, 18_000)}, nil))
+	})
+}
+
+func TestSmallRecordLeavesTheSpaceThatALargeOneWaitsFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNetwork{bytesPerSecond: 10_000}
+		p := n.producer(n.connect(t, Config{}), ProducerConfig{BufferBytes: 20_000})
+		n.send(p, 10, nil)
+		large := make(chan error)
+		go func() { large <- p.ProduceAsync(t.Context(), Record{Topic: "t", Value: make([]byte, 18_000)}, nil) }()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := p.ProduceAsync(ctx, Record{Topic: "t"}, nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the small record has not waited: %v", err)
+		}
+		n.check(<-large)
+		n.check(p.Flush(t.Context()))
 	})
 }
 
