@@ -25,6 +25,9 @@ var (
 	errPassword    = errors.New("unknown user or wrong password")
 	errImpersonate = errors.New("the authorization id or the earlier principal differs from the user")
 
+	// errForeignSession means that a session key has leaked, or that a client has changed its principal.
+	errForeignSession = errors.New("the session to renew belongs to another principal or listener")
+
 	// errPasswordReplaced lets the client retry, because the same password may have been stored again.
 	errPasswordReplaced = errors.New("the password was replaced during the login")
 )
@@ -157,7 +160,11 @@ func (s *Session) RenewFrom(other *Session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id := other.who()
-	if s.listener != other.listener || s.principal() != id.principal || s.checkIdentity(true) != nil {
+	if s.listener != other.listener || s.principal() != id.principal {
+		other.auditFailure(strings.TrimPrefix(s.principal(), userPrefix), errForeignSession)
+		return false
+	}
+	if s.checkIdentity(true) != nil {
 		return false
 	}
 	s.setLogin(id)

@@ -208,3 +208,23 @@ func TestSessionIsRenewedFromAnotherConnection(t *testing.T) {
 		t.Errorf("a connection outlives the token that renewed its session: %v", err)
 	}
 }
+
+func TestSessionKeyBelongsToOneOpenConnection(t *testing.T) {
+	t.Parallel()
+	f := start(t, "connections.max.reauth.ms=10h")
+	conn, side := f.connectAlice(), f.connectAlice()
+	var session, sideSession wire.Session
+	check(conn.call(wire.KindSession, &wire.Empty{}, &session))
+	check(side.call(wire.KindSession, &wire.Empty{}, &sideSession))
+	if session.Key == sideSession.Key {
+		t.Fatalf("two connections have the key %x", session.Key)
+	}
+	check(conn.Close())
+	var err error
+	for err == nil { // until the broker has noticed, or the deadline of side
+		err = side.call(wire.KindRenewSession, &wire.RenewSession{Key: session.Key}, new(wire.Session))
+	}
+	if err != wire.CodeInvalidRequest {
+		t.Errorf("the broker keeps the key of a closed connection: %v", err)
+	}
+}
