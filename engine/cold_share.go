@@ -38,7 +38,7 @@ func (w *coldWorker) load(f *segmentFile, data []byte, start int64) (from loaded
 			return from, err
 		}
 	}
-	if err := j.shard.files.open(j, f); err != nil { // it may have been closed during a miss
+	if err := j.shard.files.openReadable(j, f); err != nil { // it may have been closed during a miss
 		return from, err
 	}
 	if w.read != nil && w.read.state.cold.uncached {

@@ -129,7 +129,7 @@ func (l *Log) corruptRangeAt(offset int64) *corruptRange {
 func (l *Log) openToRead(j *job, f *segmentFile) error {
 	err := fs.ErrNotExist
 	if !f.absent {
-		err = j.shard.files.open(j, f)
+		err = j.shard.files.openReadable(j, f)
 	}
 	if errors.Is(err, fs.ErrNotExist) && !l.viewOf(f).overtaken() && f.named && len(j.shard.engine.mover.undecided(l.id)) == 0 {
 		return l.noteCorruptRange(f, f.begin(), f.end(), errVanished)

@@ -5,6 +5,7 @@ import "syscall"
 const (
 	errNoSpaceOnDevice = syscall.ENOSPC
 	errNotSupported    = syscall.EOPNOTSUPP
+	errReadOnly        = syscall.EROFS
 	errProcessFiles    = syscall.EMFILE
 	errSystemFiles     = syscall.ENFILE
 )

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -39,7 +40,20 @@ func (c *fileCache) setLimit(limit int) { c.max, c.configured = limit, limit }
 
 // open makes sure that f is open, and closes others to stay within the bound. It stays open up to the job's next wait, and
 // longer only if it is in use: whoever waits before using it pins it.
-func (c *fileCache) open(j *job, f *segmentFile) error {
+func (c *fileCache) open(j *job, f *segmentFile) error { return c.openWith(j, f, 0) }
+
+// openReadable is open for a job that only reads. On a file system that has become read-only, it poisons the log, so that
+// nothing writes to the descriptor, and opens f for reading.
+func (c *fileCache) openReadable(j *job, f *segmentFile) error {
+	err := c.open(j, f)
+	if !errors.Is(err, errReadOnly) {
+		return err
+	}
+	f.log.fail(err)
+	return c.openWith(j, f, disk.ReadOnly)
+}
+
+func (c *fileCache) openWith(j *job, f *segmentFile, flags disk.Flags) error {
 	if f.isOpen {
 		c.touch(f)
 		return nil
@@ -64,7 +78,7 @@ func (c *fileCache) open(j *job, f *segmentFile) error {
 		c.touch(f)
 		return nil
 	}
-	size, err := c.openFile(j, f, 0)
+	size, err := c.openFile(j, f, flags)
 	if err != nil {
 		return fmt.Errorf("engine: open %s: %w", f.path(), err)
 	}

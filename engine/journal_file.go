@@ -27,12 +27,29 @@ func (q *commitJournal) openRing(j *job) error {
 	if o.JournalBytes == 0 {
 		return nil
 	}
-	if q.shard.slot == 0 && o.FirstJournalBytes > o.JournalBytes {
+	if q.shard.slot == 0 && o.FirstJournalBytes > o.JournalBytes && q.firstRingFits(j) {
 		if err := q.openRingOf(j, plan.RoundDown(o.FirstJournalBytes)); !errors.Is(err, ErrNoJournalSpace) {
 			return err
 		}
 	}
 	return q.openRingOf(j, plan.RoundDown(o.JournalBytes))
+}
+
+// firstRingFits reports whether the larger ring of a first shard exists, or leaves the free-space minimum and room for the
+// rings that the other shards may be creating.
+func (q *commitJournal) firstRingFits(j *job) bool {
+	s := q.shard
+	growth := segment.RingHeadBytes + plan.RoundDown(s.options.FirstJournalBytes)
+	if file, bytes, err := j.open(segment.JournalName(s.slot), disk.ReadOnly); err == nil {
+		growth -= bytes
+		_ = j.close(file) // nothing was written
+	}
+	space := disk.Operation{Kind: disk.FreeSpace}
+	if growth <= 0 || j.do(&space) != nil {
+		return true
+	}
+	others := int64(len(s.volume.shards)-1) * (segment.RingHeadBytes + s.options.JournalBytes)
+	return space.Length-growth-others >= s.space.minimumOf(space.TotalBytes)
 }
 
 func (q *commitJournal) openRingOf(j *job, size int64) error {

@@ -140,7 +140,11 @@ func (q *commitJournal) combineFlush(f *frame, bytes int64) bool {
 		return false
 	}
 	flags := disk.Durable
-	if s.queue.policy.RisksBlocking() {
+	var pending time.Duration
+	if oldest := q.first; oldest != nil && oldest.measured.Durable && !oldest.written {
+		pending = s.since(oldest.measured.At)
+	}
+	if s.queue.policy.RisksBlocking(pending) {
 		flags |= disk.MayBlock
 	}
 	for i := range f.ops {

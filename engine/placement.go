@@ -59,7 +59,13 @@ func (p *placement) of(id LogID) (shard int, ok bool) {
 
 // place returns the slot of a log's shard on v, and gives it one when it has none.
 func (e *Engine) place(v *volume, id LogID) (slot int, fresh bool) {
-	return v.placement.place(id, func(slot int) bool { return e.usesShard(v.shards[slot]) })
+	return v.placement.place(id, func(slot int) bool { return e.usesShard(v.shards[slot]) && !v.shards[slot].onlyPoisoned() })
+}
+
+// onlyPoisoned reports whether the shard is in use only because poisoned logs cannot move. Any goroutine may call it.
+func (s *shard) onlyPoisoned() bool {
+	poisoned := s.counters.poisoned.Load()
+	return poisoned > 0 && poisoned >= s.counters.logs.Load()
 }
 
 // place deals new logs round the shards in use under PlaceByLoad. Otherwise they go where there are fewest.

@@ -375,7 +375,7 @@ func (w *coldWorker) readAheadInSegment(s *stream) bool {
 		return false
 	}
 	defer b.Release()
-	if j.prefault(b) != nil || l.shard.files.open(j, f) != nil || !s.scout && w.awaitLoads(from, at.offset) != nil || s.dropped {
+	if j.prefault(b) != nil || l.shard.files.openReadable(j, f) != nil || !s.scout && w.awaitLoads(from, at.offset) != nil || s.dropped {
 		return false
 	}
 	if !s.scout && cache.find(l, at.offset) != nil {
@@ -411,7 +411,7 @@ func (w *coldWorker) locate(at mark) (from mark, ok bool) {
 		return at, at.segment.log.corruptionAt(at.offset) == nil
 	}
 	f := at.segment
-	if w.job.shard.files.open(w.job, f) != nil {
+	if w.job.shard.files.openReadable(w.job, f) != nil {
 		return at, false
 	}
 	x, err := f.log.indexOf(w.job, f)

@@ -111,7 +111,7 @@ type segmentReader struct {
 
 // View implements resync.Reader. REQUIRES: the file is pinned.
 func (r *segmentReader) View(position int64, size int, limit int64) ([]byte, error) {
-	if err := r.job.shard.files.open(r.job, r.file); err != nil {
+	if err := r.job.shard.files.openReadable(r.job, r.file); err != nil {
 		return nil, err
 	}
 	err := r.fill(r.job, r.file, position, size, limit)

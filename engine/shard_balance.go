@@ -113,7 +113,7 @@ func (b *balancer) mayMove() bool {
 func (b *balancer) measure() []balance.Shard {
 	shards := make([]balance.Shard, len(b.reports))
 	for slot, s := range b.volume.shards {
-		shards[slot] = balance.Shard{Load: s.meter.since(&b.reports[slot]), InUse: b.engine.usesShard(s)}
+		shards[slot] = balance.Shard{Load: s.meter.since(&b.reports[slot]), InUse: b.engine.usesShard(s), Poisoned: s.counters.shardPoisoned.Load() != 0}
 	}
 	return shards
 }

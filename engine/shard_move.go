@@ -440,7 +440,10 @@ func (s *shard) arrived(m *moving) {
 		case isClosed(m.err):
 			refuseRead(read, m.err)
 		case m.err != nil || !s.hasLogsOf(read):
-			read.answerEmpty() // the next one goes to where its logs are
+			read.clearParts()
+			if !s.followLog(read) {
+				read.Done(read) // the next one goes to where its logs are
+			}
 		default:
 			s.handle(message{read: read})
 		}
@@ -549,16 +552,20 @@ func (s *shard) cancelHeld(read *Read) bool {
 	return false
 }
 
-// followLog sends a read of one log after that log, if it got nothing because the log has left. Without a wait, an empty
-// answer would say that there are no records.
+// followLog sends a read of one log after that log, if it got nothing because the log has left. An empty answer would say
+// that there are no records. The read does not wait there, because Cancel would not find it.
 func (s *shard) followLog(read *Read) (sent bool) {
-	if len(read.Parts) != 1 || read.Wait > 0 {
+	if len(read.Parts) != 1 {
 		return false
 	}
 	p := &read.Parts[0]
 	if p.Bytes > 0 || p.Err != nil || p.Log == nil || s.owns(p.Log) || p.Log.paused.Load() {
 		return false
 	}
+	if read.Wait > 0 && !p.ready() {
+		return false
+	}
+	read.state.deadline = s.now
 	return s.engine.sendToLog(p.Log, message{read: read})
 }
 
@@ -569,11 +576,16 @@ func (j *job) holdsUpMove() bool {
 
 // answerEmpty gives a read back with nothing.
 func (r *Read) answerEmpty() {
+	r.clearParts()
+	r.Done(r)
+}
+
+// clearParts makes the result of a read empty.
+func (r *Read) clearParts() {
 	for i := range r.Parts {
 		p := &r.Parts[i]
 		p.Batches, p.Bytes, p.Err, p.Frontiers = p.Batches[:0], 0, nil, p.Log.Frontiers()
 	}
-	r.Done(r)
 }
 
 // abandonArrivals answers what waits for logs that will not come any more.

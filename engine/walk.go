@@ -85,7 +85,7 @@ func (w *walker) walk(j *job, f *segmentFile, position, limit int64, visit visit
 }
 
 func (w *walker) walkInView(j *job, f *segmentFile, position, limit int64, visit visitor) (end int64, reason, err error) {
-	if err := j.shard.files.open(j, f); err != nil {
+	if err := j.shard.files.openReadable(j, f); err != nil {
 		return position, nil, err
 	}
 	w.have, w.next, w.file = 0, walkBytesFirst, f

@@ -87,10 +87,7 @@ func (w *watermark) look(j *job) error {
 		}
 		return err
 	}
-	w.min = s.options.FreeBytesMin
-	if w.min == FreeBytesDefault {
-		w.min = plan.FreeBytesMin(op.TotalBytes)
-	}
+	w.min = w.minimumOf(op.TotalBytes)
 	w.free, w.at, w.known = op.Length-w.taken, s.now, true
 	g := &s.counters.space
 	g.free.Store(op.Length)
@@ -99,6 +96,14 @@ func (w *watermark) look(j *job) error {
 	w.repayOverdraft()
 	w.judge()
 	return nil
+}
+
+// minimumOf returns how much is kept free of a file system of totalBytes.
+func (w *watermark) minimumOf(totalBytes int64) int64 {
+	if configured := w.shard.options.FreeBytesMin; configured != FreeBytesDefault {
+		return configured
+	}
+	return plan.FreeBytesMin(totalBytes)
 }
 
 // judge begins or ends the time in which produces are refused.

@@ -51,6 +51,8 @@ type Shard struct {
 	Load float64
 	// InUse says that it has logs. The first shard is always in use.
 	InUse bool
+	// Poisoned says that no log can move to it or from it.
+	Poisoned bool
 }
 
 // Window is what the shards of a disk did in one Interval.
@@ -154,7 +156,7 @@ func (b *Balancer) split(w Window) (steps []Step) {
 // targetsOf returns the shards that can take more logs, the best first.
 func targetsOf(shards []Shard) (targets []int) {
 	for n, s := range shards {
-		if s.Load <= crowded {
+		if s.Load <= crowded && !s.Poisoned {
 			targets = append(targets, n)
 		}
 	}
@@ -197,7 +199,7 @@ func choose(work []int64, part float64) (logs []int) {
 func (b *Balancer) merge(w Window) (steps []Step) {
 	kept := []int{0}
 	for from := 1; from < len(w.Shards); from++ {
-		if !w.Shards[from].InUse {
+		if !w.Shards[from].InUse || w.Shards[from].Poisoned {
 			continue
 		}
 		i := slices.IndexFunc(kept, func(to int) bool { return b.peaks[to]+b.peaks[from] <= mergedMax })

@@ -62,8 +62,8 @@ func TestQuickCommits(t *testing.T) {
 			s.Saturate()
 		}
 		combines := Journal{QuickCommits: s.QuickCommits()}.CombinesFlush(DurableWriteMax + 1)
-		if combines != c.combines || s.RisksBlocking() != c.risksBlocking {
-			t.Errorf("%s: a large frame includes its fsync: %t; the shard submits it: %t", name, combines, s.RisksBlocking())
+		if combines != c.combines || s.RisksBlocking(0) != c.risksBlocking {
+			t.Errorf("%s: a large frame includes its fsync: %t; the shard submits it: %t", name, combines, s.RisksBlocking(0))
 		}
 	}
 }

@@ -179,8 +179,11 @@ func (s *Shard) QuickCommits() bool {
 }
 
 // RisksBlocking reports whether the shard submits a durable write itself, although it may then have to wait for the fsync.
-// One slow commit ends that, since the device's cache may be full of another writer's data.
-func (s *Shard) RisksBlocking() bool { return s.QuickCommits() && s.lastCommit <= blockedMax }
+// One slow commit ends that, since the device's cache may be full of another writer's data. So does one that has been
+// pending for as long.
+func (s *Shard) RisksBlocking(pending time.Duration) bool {
+	return s.QuickCommits() && max(s.lastCommit, pending) <= blockedMax
+}
 
 // FillsFrame reports whether the frame that is being built takes more, although the window may be full. Small frames waste operations.
 func (s *Shard) FillsFrame(framed int64) bool {

@@ -211,8 +211,7 @@ func awaitHealth(t *testing.T, broker *ringlogtest.Broker, status int, sentence 
 func TestReadOnlyFileSystem(t *testing.T) {
 	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
-	// A move closes the log's files, and a read-only file system does not open them again.
-	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data"), Flags: []string{"--set", "ringlog.shard.placement=even"}})
+	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data")})
 	subjects := fillingSubjects(t, broker.Address)
 	for _, s := range subjects {
 		awaitAcceptance(t, broker.Address, s)
