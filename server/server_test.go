@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
@@ -146,6 +147,13 @@ func TestBothNetworkEnginesServe(t *testing.T) {
 			if light := !strings.Contains(body, "ringlog_network_connections_light 0\n"); light != (engine == NetworkLoop) {
 				t.Errorf("connections at event loops: %v", light)
 			}
+			// The topic rejects this record, but first the broker has to receive it.
+			large := client(t, s, kgo.ProducerBatchMaxBytes(8<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
+			err := large.ProduceSync(t.Context(), &kgo.Record{Topic: "sizes", Value: make([]byte, 5<<20)}).FirstErr()
+			if !errors.Is(err, kerr.MessageTooLarge) {
+				t.Errorf("a record of 5 MiB: %v", err)
+			}
+			body, _ = get(t, s, "/metrics")
 			if moved := !strings.Contains(body, "ringlog_network_connections_moved_total 0\n"); moved != (engine == NetworkLoop) {
 				t.Errorf("connections moved from them: %v", moved)
 			}

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"syscall"
 	"testing"
 	"time"
@@ -112,8 +112,8 @@ func TestNearlyFullDisk(t *testing.T) {
 		t.Errorf("%d bytes are free, %d were to be kept", free, keptBytes)
 	}
 	page := metricsOf(t, broker)
-	for _, line := range []string{"ringlog_engine_disk_low 1\n", "ringlog_engine_poisoned_logs 0\n"} {
-		if !strings.Contains(page, line) {
+	for _, line := range []string{"ringlog_engine_disk_low [1-9]", "ringlog_engine_poisoned_logs 0\n"} { // the first counts shards
+		if !regexp.MustCompile(line).MatchString(page) {
 			t.Errorf("the metrics do not say %q", line)
 		}
 	}
