@@ -1,5 +1,10 @@
 package client
 
+import (
+	"maps"
+	"slices"
+)
+
 // Pause stops Poll from returning records of assigned partitions, until Resume or until they are revoked. The consumer
 // keeps them and their positions; keep polling to stay in a group. If a partition is not assigned, none is paused.
 //
@@ -13,7 +18,7 @@ func (s *Consumer) Resume(partitions ...TopicPartition) error { return s.setPaus
 func (s *Consumer) Paused() (paused []TopicPartition) {
 	s.state.lock()
 	defer s.state.release()
-	for _, c := range s.cursors {
+	for _, c := range s.pausable() {
 		if c.paused {
 			paused = append(paused, c.TopicPartition)
 		}
@@ -21,11 +26,16 @@ func (s *Consumer) Paused() (paused []TopicPartition) {
 	return paused
 }
 
+// pausable includes the partitions of a topic that the ACLs hide for now, since they keep their pause when it returns.
+func (s *Consumer) pausable() []*cursor {
+	return slices.AppendSeq(slices.Clip(s.cursors), maps.Values(s.hidden))
+}
+
 func (s *Consumer) setPaused(partitions []TopicPartition, paused bool) error {
 	s.state.lock()
 	defer s.state.release()
 	assigned := make(map[TopicPartition]*cursor, len(s.cursors))
-	for _, c := range s.cursors {
+	for _, c := range s.pausable() {
 		assigned[c.TopicPartition] = c
 	}
 	for _, p := range partitions {

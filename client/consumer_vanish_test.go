@@ -75,3 +75,21 @@ func TestOffsetOfAVanishedTopicIsNotCommittedUnchecked(t *testing.T) {
 		}
 	})
 }
+
+func TestPartitionOfAHiddenTopicCanBeResumed(t *testing.T) {
+	withFaultyBroker(t, ConsumerConfig{}, func(*faultyBroker) {}, func(t *testing.T, b *faultyBroker, s *Consumer) {
+		partition := TopicPartition{"t", 0}
+		if err := s.Pause(partition); err != nil {
+			t.Fatal(err)
+		}
+		b.denied.Store(true)
+		<-time.After(2 * metadataMaxAge)
+		pollFor(t, s, time.Second, ErrDenied)
+		if assigned, paused := s.Assignment(), s.Paused(); len(assigned) != 0 || len(paused) != 1 {
+			t.Errorf("%v are assigned and %v paused, want none and %v", assigned, paused, partition)
+		}
+		if err := s.Resume(partition); err != nil || len(s.Paused()) != 0 {
+			t.Errorf("Resume returned %v, and %v are still paused", err, s.Paused())
+		}
+	})
+}
