@@ -29,7 +29,10 @@ type faultyBroker struct {
 	commitDelay   time.Duration
 	denied        atomic.Bool                      // the metadata hides the topic
 	assignment    atomic.Pointer[[]wire.Partition] // partition 0 unless it is set
-	onRequest     func(wire.Kind)                  // optional
+	// busyGroup has members and no offsets. Partition 1 does not report its end while endCode is set.
+	busyGroup bool
+	endCode   atomic.Int32
+	onRequest func(wire.Kind) // optional
 }
 
 func (b *faultyBroker) dial(context.Context, string, string) (net.Conn, error) {
@@ -103,6 +106,9 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 			if p.Offset == Latest().timestamp() {
 				list.Positions[i].Offset = 3
 			}
+			if p.Partition.Number == 1 {
+				list.Positions[i].Code = wire.Code(b.endCode.Load())
+			}
 		}
 		response = &wire.Positions{Positions: list.Positions}
 	case wire.KindGroupSession:
@@ -110,6 +116,10 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 	case wire.KindCommittedV2:
 		header.Code = wire.Code(b.committedCode.Load())
 		response = &wire.PositionsV2{Offsets: wire.Positions{Positions: []wire.Position{{Offset: b.committed.Load()}}}, Epochs: []int32{-1}}
+		if b.busyGroup {
+			none := []wire.Position{{Offset: -1}, {Partition: wire.Partition{Number: 1}, Offset: -1}}
+			response = &wire.PositionsV2{Offsets: wire.Positions{Positions: none}, Epochs: []int32{-1, -1}}
+		}
 	case wire.KindEpochEnd:
 		var check wire.EpochEndRequest
 		_ = codec.Decode(request.body, &check)
@@ -128,7 +138,7 @@ func (b *faultyBroker) serve(request *frame, out chan<- []byte) {
 	if header.Code != 0 {
 		response = &wire.Failure{Message: "injected"}
 	}
-	if b.groupGone.Load() && (request.Kind == wire.KindHeartbeat || request.Kind == wire.KindCommitV2) {
+	if (b.groupGone.Load() || b.busyGroup) && (request.Kind == wire.KindHeartbeat || request.Kind == wire.KindCommitV2) {
 		header.Code, response = wire.CodeMemberFenced, &wire.Failure{Message: "injected"}
 	}
 	out <- codec.AppendFrame(nil, header, response)

@@ -89,7 +89,11 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator) (committed 
 		s.noteGroupOffset(c, c.next.value)
 	}
 	for cursors := range slices.Chunk(resolved, startPartitionsMax) {
-		if err := to.exchangeOffsets(ctx, wire.KindCommit, wire.Member{Group: to.group, Epoch: -1}, cursors, func(*cursor, int64) {}); err != nil {
+		err := to.exchangeOffsets(ctx, wire.KindCommit, wire.Member{Group: to.group, Epoch: -1}, cursors, func(*cursor, int64) {})
+		if errors.Is(err, ErrFenced) && resolveErr != nil {
+			return false, resolveErr // the member commits the starts later, but has to know all of them now
+		}
+		if err != nil {
 			return false, err
 		}
 	}

@@ -93,3 +93,22 @@ func TestPartitionOfAHiddenTopicCanBeResumed(t *testing.T) {
 		}
 	})
 }
+
+// A group with members rejects the commit of a start. The end of a partition must be found now all the same, or the records
+// that are written until its leader responds would be skipped.
+func TestNewConsumerInABusyGroupWaitsForEveryStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &faultyBroker{busyGroup: true}
+		b.endCode.Store(int32(wire.CodeNotLeader))
+		time.AfterFunc(5*time.Second, func() { b.endCode.Store(0) })
+		c, err := Dial(t.Context(), Config{Brokers: []string{"a"}, DialContext: b.dial, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		_, err = c.NewConsumer(t.Context(), ConsumerConfig{Topics: []string{"t"}, Group: "g", Start: Latest()})
+		if err != nil || b.endCode.Load() != 0 {
+			t.Errorf("NewConsumer returned %v, and the partition's error code is %d", err, b.endCode.Load())
+		}
+	})
+}
