@@ -48,6 +48,7 @@ func (m *pollMemory) begin() {
 	for _, f := range m.spent {
 		f.release()
 	}
+	clear(m.spent) // other consumers reuse these frames, and must not be kept in memory through them
 	m.spent, m.records, m.headers, m.copies = m.spent[:0], m.records[:0], m.headers[:0], m.copies[:0]
 }
 
