@@ -73,7 +73,7 @@ func (m *metadataCache) searchNewer(ctx context.Context, address string) string 
 // request or a long response does not count as silence.
 func (m *metadataCache) searchResponsive(conns *pool) brokerSearch {
 	return func(ctx context.Context, address string) string {
-		for pause(ctx, probeDelay) {
+		for pause(ctx, jitter(probeDelay)) {
 			others := m.alternativesTo(address)
 			if len(others) == 0 {
 				break
