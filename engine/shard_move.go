@@ -19,7 +19,7 @@ var errMoved = errors.New("engine: the log lives on another shard")
 var errOtherDisk = errors.New("engine: the log is on another disk or is moving to one")
 
 // errLogBusy says that an automatic move has left a log alone.
-var errLogBusy = errors.New("engine: the log is being compacted, repaired or truncated, or lacks space")
+var errLogBusy = errors.New("engine: the log is being compacted, repaired or truncated, lacks space, or is on a slow disk")
 
 // moveBatchLogs bounds a moveBatch.
 const moveBatchLogs = 256
@@ -73,6 +73,9 @@ func noObstacle(*Log) error { return nil }
 // longWork is the obstacle of automatic moves: work that a move would end, or that would hold up the log's requests.
 func (l *Log) longWork() error {
 	if l.cleaning.running || l.repair.lock.held || l.corruptionLock.held || l.retaining || l.recycling > 0 || l.truncation.active || l.space.full != nil {
+		return fmt.Errorf("%w: %s", errLogBusy, l.label)
+	}
+	if s := l.shard; s.volume.pending(s.now) >= busyAfter { // reads need no disk, but would wait for the move's fsyncs
 		return fmt.Errorf("%w: %s", errLogBusy, l.label)
 	}
 	return nil

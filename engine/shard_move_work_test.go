@@ -185,3 +185,18 @@ func TestReadThatEndsOnTheOldShardWakesTheNewOne(t *testing.T) {
 		t.Errorf("the read was answered %d times, and the new shard was not woken", *done)
 	}
 }
+
+func TestNoMoveBeginsOnASlowDisk(t *testing.T) {
+	r := newLoadRig(t, PlaceByLoad, 1)
+	l, other := r.open[0], r.step.shards[1]
+	now := l.shard.now
+	defer func() { l.shard.now = now }()
+	l.shard.now += time.Hour
+	for pending, stays := range map[time.Duration]bool{busyAfter / 10: false, busyAfter: true} {
+		other.counters.device.since.Store(int64(l.shard.now - pending))
+		if err := l.longWork(); errors.Is(err, errLogBusy) != stays {
+			t.Errorf("with an operation that has been pending for %v, the obstacle is %v", pending, err)
+		}
+	}
+	other.counters.device.since.Store(0)
+}

@@ -27,7 +27,8 @@ const (
 func TestThrottledDisk(t *testing.T) {
 	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
-	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data")})
+	// With -shards, some log would always be moving when the disk slows down, and its reads would wait for that move.
+	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data"), Flags: []string{"--set", "ringlog.shard.placement=even"}})
 	subjects := fillingSubjects(t, broker.Address)
 	large := newClient(t, broker.Address, kgo.DefaultProduceTopic("large"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if _, err := kadm.NewClient(large).CreateTopic(t.Context(), 1, 1, nil, "large"); err != nil {
