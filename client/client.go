@@ -175,10 +175,11 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 	var delay backoff
 	for {
 		err := attempt(ctx)
-		if last != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+		interrupted := ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
+		if interrupted && last != nil {
 			break // an interrupted attempt does not say why the earlier ones failed
 		}
-		if !retriable(err) || ctx.Err() != nil {
+		if interrupted || !retriable(err) {
 			return err
 		}
 		last = err

@@ -310,3 +310,15 @@ func TestRestoreToALowerEpochIsADivergence(t *testing.T) {
 		}
 	})
 }
+
+func TestAttemptThatFailsAsTimeRunsOutIsATimeout(t *testing.T) {
+	withFaultyBroker(t, ConsumerConfig{}, func(*faultyBroker) {}, func(t *testing.T, _ *faultyBroker, s *Consumer) {
+		err := s.client.retry(t.Context(), func(ctx context.Context) error {
+			<-ctx.Done()
+			return wire.CodeUnknownTopicID
+		})
+		if !errors.Is(err, ErrTimeout) || !errors.Is(err, wire.CodeUnknownTopicID) {
+			t.Errorf("got error %v, want ErrTimeout with the attempt's error", err)
+		}
+	})
+}
