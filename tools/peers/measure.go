@@ -220,8 +220,8 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 		return err
 	}
 	var err error
-	if s.onOneCore() {
-		err = onOneCore(ctx, run)
+	if s.pinsLoad() {
+		err = onOneCore(ctx, firstCore, run)
 	} else {
 		err = run()
 	}

@@ -10,11 +10,15 @@ import (
 	"runtime"
 )
 
-// allowedCores matches the list, and its first core.
-var allowedCores = regexp.MustCompile(`Cpus_allowed_list:\s*((\d+)\S*)`)
+var (
+	allowedCores = regexp.MustCompile(`Cpus_allowed_list:\s*(\S+)`)
+	// These pick a core from that list.
+	firstCore = regexp.MustCompile(`^\d+`)
+	lastCore  = regexp.MustCompile(`\d+$`)
+)
 
 // onOneCore pins this process, and so the load and any process that do starts, to one core.
-func onOneCore(ctx context.Context, do func() error) error {
+func onOneCore(ctx context.Context, core *regexp.Regexp, do func() error) error {
 	status, err := os.ReadFile("/proc/self/status")
 	cores := allowedCores.FindSubmatch(status)
 	if cores == nil {
@@ -25,12 +29,14 @@ func onOneCore(ctx context.Context, do func() error) error {
 		runtime.SetDefaultGOMAXPROCS()
 		return err
 	}
-	if err = pin(cores[2]); err == nil {
+	if err = pin(core.Find(cores[1])); err == nil {
 		err = do()
 	}
 	return errors.Join(err, pin(cores[1]))
 }
 
-func startOnOneCore(ctx context.Context, c *cluster) error {
-	return onOneCore(ctx, func() error { return startCandidate()(ctx, c) })
+func startOn(core *regexp.Regexp, start func(context.Context, *cluster) error) func(context.Context, *cluster) error {
+	return func(ctx context.Context, c *cluster) error {
+		return onOneCore(ctx, core, func() error { return start(ctx, c) })
+	}
 }

@@ -35,7 +35,7 @@ func committedText(t *testing.T, path string) string {
 func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 	f := committedFigures(t)
 	files, err := f.render()
-	if err != nil || len(files[pagePath]) > 21_800 {
+	if err != nil || len(files[pagePath]) > 34_000 {
 		t.Fatalf("the page has %d bytes: %v", len(files[pagePath]), err)
 	}
 	for name, want := range files {
@@ -67,6 +67,9 @@ func omittedLosses(f figures, text string) (omitted []string) {
 		"store-uring":     "tidwall-wal raft-wal pebble",
 
 		"ringlog-tls-durable": "kafka-tls",
+		"ringlog-pinned":      "kafka-pinned",
+		"ringlog-4shards":     "ringlog-1shard",
+		"ringlog-8shards":     "ringlog-1shard",
 		"ringlog-native":      "ringlog kafka kafka-fsync",
 		"ringlog-redis":       "redis-fsync",
 	}
@@ -113,6 +116,10 @@ func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
 			own, other := "ringlog", d.systems[strings.LastIndex(d.systems, " ")+1:]
 			if strings.Contains(d.systems, "-tls") {
 				own = "ringlog-tls-durable"
+			} else if d.systems == pinnedDefaults {
+				own = "ringlog-pinned"
+			} else if d.systems == shardCounts {
+				own, other = other, "ringlog-1shard"
 			} else if strings.Contains(d.systems, "kafka") {
 				other = "kafka"
 			} else if d.method == embeddedStore {
@@ -134,6 +141,25 @@ func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
 		}
 		if got := len(omittedLosses(f, "")); got != losses {
 			t.Errorf("%s: the check finds %d of %d losses", metric, got, losses)
+		}
+	}
+}
+
+func TestSummaryHasALineWithTheRatiosOfEachWorkload(t *testing.T) {
+	runs := []runFigures{
+		{System: "ringlog", Values: map[string]float64{"MB/s": 30, "CPU s/GB": 5, "p99": 8, "seconds": 1}},
+		{System: "kafka", Values: map[string]float64{"MB/s": 10, "CPU s/GB": 5, "p99": 2, "seconds": 4}},
+	}
+	row := rowFigures{Runs: slices.Repeat(runs, runsMin)}
+	summary := (&page{figures: figures{"read": row, "leader-killed": row}}).Summary()
+	for _, line := range []string{"|*[Reading](#reading), against Kafka*|", "|Recent data|3.00||**4.00**|too close to tell||\n", "|Crash (SIGKILL)|||**4.00**||seconds: 0.25|"} {
+		if !strings.Contains(summary, line) {
+			t.Errorf("the summary lacks %q:\n%s", line, summary)
+		}
+	}
+	for _, s := range sections {
+		if !strings.Contains(pageTemplate, "# "+s.heading+"\n") {
+			t.Errorf("the page has no heading %q", s.heading)
 		}
 	}
 }
@@ -193,10 +219,10 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 		{[]float64{198, 200, 202}, []float64{99, 100, 101}, "p99", "**2.00**"},
 		{[]float64{99, 100, 101}, []float64{198, 200, 202}, "MB/s", "**0.50**"},
 		{[]float64{1.9, 2, 2.1}, []float64{10, 20, 900}, "p99", "0.10"},
-		{[]float64{100, 200, 202}, []float64{99, 100, 101}, "MB/s", "none"},
-		{[]float64{125, 140, 160}, []float64{80, 100, 120}, "MB/s", "none"},
-		{[]float64{105, 120, 230}, []float64{99, 100, 100}, "MB/s", "none"},
-		{[]float64{101, 101, 101}, []float64{100, 100, 100}, "MB/s", "none"},
+		{[]float64{100, 200, 202}, []float64{99, 100, 101}, "MB/s", "too close to tell"},
+		{[]float64{125, 140, 160}, []float64{80, 100, 120}, "MB/s", "too close to tell"},
+		{[]float64{105, 120, 230}, []float64{99, 100, 100}, "MB/s", "too close to tell"},
+		{[]float64{101, 101, 101}, []float64{100, 100, 100}, "MB/s", "too close to tell"},
 		{[]float64{200, 200}, []float64{100, 100}, "MB/s", notMeasured},
 		{[]float64{1, 2, 3}, nil, "MB/s", notMeasured},
 	} {
@@ -208,7 +234,7 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 
 func TestSystemThatMissedItsRateDoesNotWin(t *testing.T) {
 	missed, sustained := sample{values: []float64{1, 1, 1}, missed: 1}, sample{values: []float64{2, 2, 2}}
-	if got := fmt.Sprint(compare(missed, sustained, "p99"), compare(sustained, missed, "p99")); got != "none **2.00**" {
+	if got := fmt.Sprint(compare(missed, sustained, "p99"), compare(sustained, missed, "p99")); got != "too close to tell **2.00**" {
 		t.Error(got)
 	}
 }
@@ -239,7 +265,7 @@ func TestPublishingReplacesOnlyWholeRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(filepath.Join(root, pagePath))
-	for part, want := range map[string]int{"777": 0, "|10 (9-11)|": 1, "|20 (19-21)|": 1, "|30 (29-31)|": 1, "**0.50**": 3,
+	for part, want := range map[string]int{"777": 0, "|10 (9-11)|": 1, "|20 (19-21)|": 1, "|30 (29-31)|": 1, "**0.50**": 6,
 		"are of Ringlog 1.2.3 at commit old1234,": 1, "old1234": 2, "new1234": 2, "Only java-1.": 1, "## Compaction": 0,
 		"|\n\nMeasured with Ringlog 1.2.3 at commit new1234: Java, 1 partition.\n": 1} {
 		if got := strings.Count(string(text), part); got != want {

@@ -14,9 +14,9 @@ var headlineBlock = regexp.MustCompile(`(?s)(<!-- headline[^>]*-->\n).*?(<!-- en
 // withHeadline returns readme with the current figures.
 func (f figures) withHeadline(readme []byte) []byte {
 	p := &page{figures: f}
-	rate := func(system string) string { return p.Millions("client-produce", system) }
-	headline := fmt.Sprintf("Even so, one producer stores **%s million records a second** with the [native Go client](docs/applications/native-client.md), sending 100 bytes at a time and sharing two cores with the broker.\n"+
-		"The Kafka client franz-go stores %s million, and %s million on Kafka, which does not fsync ([details](BENCHMARKS.md#client-libraries)).\n",
-		rate("ringlog-native"), rate("ringlog"), rate("kafka"))
+	rate := func(system string) string { return p.Millions("core-64k", system) }
+	headline := fmt.Sprintf("Even so, one broker core stores **%s million records a second,** of 100 bytes in batches of 64 KiB.\n"+
+		"On the same core, Kafka takes %s million without fsync ([details](BENCHMARKS.md#one-core-against-one-core)).\n",
+		rate("ringlog-pinned"), rate("kafka-pinned"))
 	return headlineBlock.ReplaceAll(readme, []byte("${1}"+headline+"${2}"))
 }

@@ -16,8 +16,8 @@ func TestPublishingReplacesOnlyTheHeadlineOfTheReadme(t *testing.T) {
 	if err := os.WriteFile(path, []byte(before+"stale\n"+after), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	measured := outcome{Row: "client-produce", Complete: true}
-	for system, rate := range map[string]float64{"ringlog-native": 5.43e6, "ringlog": 2e6, "kafka": 1.17e6} {
+	measured := outcome{Row: "core-64k", Complete: true}
+	for system, rate := range map[string]float64{"ringlog-pinned": 5.43e6, "kafka-pinned": 1.17e6} {
 		for range runsMin {
 			flow := lab.Flow{Totals: lab.Totals{Records: 1}, RecordsPerSecond: rate}
 			measured.Report.Runs = append(measured.Report.Runs, lab.Result{Label: system, Sample: lab.Sample{Produce: flow}})
@@ -27,7 +27,7 @@ func TestPublishingReplacesOnlyTheHeadlineOfTheReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(path)
-	for part, want := range map[string]int{before: 1, after: 1, "stale": 0, "**5.4 million": 1, "stores 2.0 million, and 1.2 million on Kafka": 1} {
+	for part, want := range map[string]int{before: 1, after: 1, "stale": 0, "**5.4 million": 1, "Kafka takes 1.2 million": 1} {
 		if got := strings.Count(string(text), part); got != want {
 			t.Errorf("%q is stated %d times, want %d:\n%s", part, got, want, text)
 		}

@@ -30,7 +30,12 @@ var systems = []system{
 	{"ringlog-gnet", "ringlog-gnet", perf.Durable, startCandidate("ringlog.network.engine=gnet")},
 	{"ringlog-2shards", "ringlog-2shards", perf.Durable, startCandidate("shards=2")},
 	{"ringlog-2shards-written", "ringlog-2shards", perf.Written, startCandidate("shards=2")},
-	{"ringlog-one-core", "ringlog-one-core", perf.Durable, startOnOneCore},
+	{"ringlog-1shard", "ringlog-1shard", perf.Durable, startCandidate("shards=1")},
+	{"ringlog-4shards", "ringlog-4shards", perf.Durable, startCandidate("shards=4")},
+	{"ringlog-8shards", "ringlog-8shards", perf.Durable, startCandidate("shards=8")},
+	{"ringlog-pinned", "ringlog-pinned", perf.Durable, startOn(lastCore, startCandidate())},
+	{"kafka-pinned", "kafka-pinned", perf.Written, startOn(lastCore, startKafka)},
+	{"ringlog-one-core", "ringlog-one-core", perf.Durable, startOn(firstCore, startCandidate())},
 	{"baseline", "baseline", perf.Durable, startBaseline},
 	{"baseline-written", "baseline", perf.Written, startBaseline},
 	{"kafka", "kafka", perf.Written, startKafka},
@@ -58,6 +63,7 @@ var pairings = [][2]string{
 	{"ringlog-giouring", "ringlog"}, {"ringlog-gnet", "ringlog"}, {"ringlog-one-core", "ringlog"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls-durable", "kafka-tls"}, {"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 	{"ringlog-2shards", "kafka"}, {"ringlog-2shards-tls-durable", "kafka-tls"}, {"ringlog-2shards", "ringlog"}, {"ringlog-2shards-written", "ringlog-written"},
+	{"ringlog-pinned", "kafka-pinned"}, {"ringlog-4shards", "ringlog-1shard"}, {"ringlog-8shards", "ringlog-1shard"},
 	{"ringlog-native", "ringlog"}, {"ringlog-native", "kafka"}, {"ringlog-native", "kafka-fsync"}, {"ringlog-redis", "redis-fsync"},
 }
 
@@ -109,8 +115,10 @@ func (s system) speaksKafka() bool {
 // fresh systems get a new server for each run, which is not warmed.
 func (s system) fresh() bool { return s.server == "ringlog-fresh" }
 
-// onOneCore systems share one core with the load.
-func (s system) onOneCore() bool { return s.server == "ringlog-one-core" }
+// pinsLoad systems get their load from the first core. They run on that core too, or have the last one to themselves.
+func (s system) pinsLoad() bool {
+	return s.server == "ringlog-one-core" || strings.HasSuffix(s.server, "-pinned")
+}
 
 func (s system) supports(w lab.Workload) bool {
 	if s.usesTLS() {
@@ -129,7 +137,7 @@ func (s system) supports(w lab.Workload) bool {
 	case "jetstream", "jetstream-fsync":
 		plainConsumers := w.BacklogBytes == 0 && w.ConsumerCost.Duration == 0
 		return w.Compression == "none" && w.Acks.Code != 0 && w.Topics <= 1 && plainConsumers
-	case "kafka":
+	case "kafka", "kafka-pinned":
 		return w.Protocol == "raw" || w.Protocol == "kafka"
 	}
 	return true

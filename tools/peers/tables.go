@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// column has a system's figures or, with bases, their ratio to the strongest of those.
+// column has a system's figures or, with bases, their ratio to the strongest of those. A table's last column is its main comparison.
 type column struct {
 	title, system string
 	bases         []string
@@ -27,12 +27,17 @@ var (
 	againstFranz = []column{
 		{"Native on Ringlog", "ringlog-native", nil}, {"franz-go on Ringlog", "ringlog", nil}, {"Ratio", "ringlog-native", []string{"ringlog"}},
 		{"franz-go on Kafka, fsync", "kafka-fsync", nil}, {"franz-go on Kafka, no fsync", "kafka", nil},
-		{"Native over the better Kafka", "ringlog-native", []string{"kafka", "kafka-fsync"}},
 		{"franz-go over the better Kafka", "ringlog", []string{"kafka", "kafka-fsync"}},
+		{"Native over the better Kafka", "ringlog-native", []string{"kafka", "kafka-fsync"}},
 	}
-	againstRedis     = []column{{"Ringlog", "ringlog-redis", nil}, {"Redis", "redis-fsync", nil}, {"Ratio", "ringlog-redis", []string{"redis-fsync"}}}
-	singleRuns       = []column{{"Ringlog, fsync", "ringlog", nil}, {"Kafka, no fsync", "kafka", nil}}
-	betweenDefaults  = []column{{"Ringlog", "ringlog", nil}, {"Kafka", "kafka", nil}, {"Ratio", "ringlog", []string{"kafka"}}}
+	againstRedis          = []column{{"Ringlog", "ringlog-redis", nil}, {"Redis", "redis-fsync", nil}, {"Ratio", "ringlog-redis", []string{"redis-fsync"}}}
+	singleRuns            = []column{{"Ringlog, fsync", "ringlog", nil}, {"Kafka, no fsync", "kafka", nil}}
+	betweenDefaults       = []column{{"Ringlog", "ringlog", nil}, {"Kafka", "kafka", nil}, {"Ratio", "ringlog", []string{"kafka"}}}
+	betweenPinnedDefaults = []column{{"Ringlog, fsync", "ringlog-pinned", nil}, {"Kafka, no fsync", "kafka-pinned", nil}, {"Ratio", "ringlog-pinned", []string{"kafka-pinned"}}}
+	againstOneShard       = []column{
+		{"One shard", "ringlog-1shard", nil}, {"Four", "ringlog-4shards", nil}, {"Ratio", "ringlog-4shards", []string{"ringlog-1shard"}},
+		{"Eight", "ringlog-8shards", nil}, {"Ratio", "ringlog-8shards", []string{"ringlog-1shard"}},
+	}
 	withTLSDefaults  = []column{{"Ringlog, fsync", "ringlog-tls-durable", nil}, {"Kafka, no fsync", "kafka-tls", nil}, {"Ratio", "ringlog-tls-durable", []string{"kafka-tls"}}}
 	againstJetStream = []column{{"Ringlog, fsync", "ringlog", nil}, {"JetStream, no fsync", "jetstream", nil}, {"Ratio", "ringlog", []string{"jetstream"}}}
 	againstPortable  = []column{{"io_uring", "ringlog", nil}, {"Portable", "ringlog-portable", nil}, {"Ratio", "ringlog", []string{"ringlog-portable"}}}
@@ -96,7 +101,7 @@ func (c comparison) String() string {
 	case c.verdict == unmeasured:
 		return notMeasured
 	case c.verdict == undecided:
-		return "none"
+		return "too close to tell"
 	case c.ratio < 0.01:
 		text = "<0.01"
 	case c.ratio > 100:
