@@ -6,6 +6,7 @@ package client
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -73,7 +74,7 @@ func (m *metadataCache) searchNewer(ctx context.Context, address string) string 
 // request or a long response does not count as silence.
 func (m *metadataCache) searchResponsive(conns *pool) brokerSearch {
 	return func(ctx context.Context, address string) string {
-		for pause(ctx, jitter(probeDelay)) {
+		for pause(ctx, probeDelay-rand.N(probeDelay/5)) {
 			others := m.alternativesTo(address)
 			if len(others) == 0 {
 				break
