@@ -43,7 +43,14 @@ func TestFailedCredentialsAreNamed(t *testing.T) {
 func TestRecordsOutlastSessions(t *testing.T) {
 	t.Parallel()
 	f := startWithPasswords(t, time.Second)
-	f.rejectRequests(wire.KindSession, wire.CodeUnsupported) // as brokers up to 0.9.0 do
+	// Brokers up to 0.9.0 reject Session. The response is replaced, because an earlier one would overtake that to Hello.
+	f.setRule(func(response *frame) bool {
+		if response.request || response.Kind != wire.KindSession {
+			return true
+		}
+		response.reject(wire.CodeUnsupported)
+		return false
+	})
 	f.cutAll()
 	f.create(1)
 	p, c, sent := f.producer(client.ProducerConfig{BatchBytes: 1}), f.member(client.ConsumerConfig{}), 0

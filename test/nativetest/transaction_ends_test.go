@@ -155,7 +155,8 @@ type pool struct {
 	consumers [2]*client.Consumer
 }
 
-func (f *fixture) pool() (p pool) {
+// pool gives pending input to so many of the consumers, and output to both producers.
+func (f *fixture) pool(polling int) (p pool) {
 	f.create(1)
 	f.store(0, 0, 1)
 	out := f.sibling("-out")
@@ -167,7 +168,7 @@ func (f *fixture) pool() (p pool) {
 	for _, producer := range p.producers {
 		f.check(producer.CommitTransaction(f.ctx, p.consumers[:]...))
 	}
-	for _, consumer := range p.consumers {
+	for _, consumer := range p.consumers[:polling] {
 		f.wantNext(consumer, 0)
 	}
 	for i, producer := range p.producers {
@@ -178,7 +179,7 @@ func (f *fixture) pool() (p pool) {
 
 // Consumers that share a pool of producers must commit although the other producers have open transactions.
 func pooledProducersServeSeveralConsumers(f *fixture) {
-	p := f.pool()
+	p := f.pool(2)
 	first := inBackground(func() error { return p.producers[0].CommitTransaction(f.ctx, p.consumers[0]) })
 	f.check(p.producers[1].CommitTransaction(f.ctx, p.consumers[1]))
 	f.check(f.receive(first))
@@ -186,7 +187,7 @@ func pooledProducersServeSeveralConsumers(f *fixture) {
 
 // A commit must not pass a transaction that may hold its output, and that is aborted while the commit waits.
 func commitSeesAbortOfAwaitedTransaction(f *fixture) {
-	p := f.pool()
+	p := f.pool(1)
 	first := inBackground(func() error { return p.producers[0].CommitTransaction(f.ctx, p.consumers[0]) })
 	f.await("the commit", func() bool {
 		return p.producers[0].ProduceAsync(f.ctx, f.sibling("-out").numbered(2), nil) != nil

@@ -61,7 +61,7 @@ func TestSmallProducerCountsAStallAtTheEndButNotTheWarmUp(t *testing.T) {
 func TestUnfinishedCompactionIsALowerBoundAndNeverWins(t *testing.T) {
 	for kafkaSeconds, want := range map[float64]string{
 		5:   "|seconds|60‡|5|**12‡**|",
-		100: "|seconds|60‡|100|none|",
+		100: "|seconds|60‡|100|too close to tell|",
 	} {
 		runs := []runFigures{
 			{System: "ringlog", Values: map[string]float64{"seconds": 60, "p50": 1, unfinishedMetric: 1}},
@@ -70,7 +70,7 @@ func TestUnfinishedCompactionIsALowerBoundAndNeverWins(t *testing.T) {
 		files, err := figures{"compaction": {Runs: slices.Repeat(runs, runsMin)}}.render()
 		text := string(files[pagePath])
 		// A broker that puts its compaction off has an easier time with the producer.
-		if err != nil || !strings.Contains(text, want) || !strings.Contains(text, "|p50|1‡|2|none|") || !strings.Contains(text, "‡ means") {
+		if err != nil || !strings.Contains(text, want) || !strings.Contains(text, "|p50|1‡|2|too close to tell|") || !strings.Contains(text, "‡ means") {
 			t.Errorf("the page lacks %s: %v\n%s", want, err, text)
 		}
 	}
