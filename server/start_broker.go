@@ -212,7 +212,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		FrameBytesMax:            s.config.frameBytes + s.kafka.PrefixBytes(),
 		HalfClose:                true,
 		OversizedFrames:          true,
-		LoopFrameBytesMax:        4 << 20, // about a millisecond of validation
+		LoopFrameBytesMax:        320 << 10, // larger requests save little CPU there, and delay the small ones
 		FirstFrameTimeout:        stall,
 		FrameTimeout:             stall,
 		WriteTimeout:             stall,
