@@ -12,7 +12,7 @@ import (
 func TestClusterIsFoundedAtTheLowestLevelOfItsSeeds(t *testing.T) {
 	r := newLevelRig(t)
 	r.options.Seeds, r.options.Founding.Named = []string{"a:1", "b:1", "c:1"}, true
-	for want, others := range map[meta.FeatureLevel][]int16{5: {5, 6}, 6: {6, 7}} {
+	for want, others := range map[meta.FeatureLevel][]int16{5: {5, 6}, 6: {6, 7}, 7: {7, 8}} {
 		seen := []sighting{{Identity: r.identity(), dialed: r.identity().Address}}
 		for i, level := range others {
 			address := fmt.Sprintf("seed%d:1", i)

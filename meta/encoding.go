@@ -10,7 +10,7 @@ import (
 //
 //	byte   bytes
 //	0      2      magic "RM"
-//	2      1      format version: 1, or 2 to 11 for what came later
+//	2      1      format version: 1, or 2 to 12 for what came later
 //	3      1      kind: a command's number, or 64 for a snapshot
 //	4      4      CRC-32C, little-endian, of bytes 0 to 3 and all from 8 on
 //	8      ...    body
@@ -20,7 +20,7 @@ import (
 // their keys. A reader refuses a higher version than its own: a new field means a new version.
 const (
 	frameMagic     = "RM"
-	frameVersion   = 11 // the highest that is read
+	frameVersion   = 12 // the highest that is read
 	frameHeader    = 8
 	kindSnapshot   = 64
 	versionsAdvice = "upgrade this broker, or give it a data directory of its own version"

@@ -56,6 +56,7 @@ const (
 	FeatureMirrorResets
 	FeatureFrontendCalls
 	FeatureDiskLatency
+	FeatureWaitingJobs
 	featureCount
 )
 
@@ -131,6 +132,8 @@ var featureTable = [featureCount]struct {
 	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "If you reset a group's offset to 0 in the receiving cluster, a mirror does not overwrite that offset"},
 	FeatureFrontendCalls:   {"frontend-calls", 6, whenFinalized, "Custom frontends forward writes to several topics in one request"},
 	FeatureDiskLatency:     {"disk-latency", 6, whenFinalized, "A broker gives up the leadership of all partitions on a slow disk, even of those that get few records"},
+
+	FeatureWaitingJobs: {"waiting-jobs", 7, whenFinalized, "Jobs that are postponed or wait for a retry do not count toward a queue's limit of record locks"},
 }
 
 // Features returns all features in the order of their levels.

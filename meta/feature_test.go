@@ -110,7 +110,7 @@ func TestAllowedIsNotFinalized(t *testing.T) {
 
 // A release reports a frame above its highest format as newer, and a level that it does not know as corruption.
 func TestEachLevelHasItsOwnFormat(t *testing.T) {
-	for level, format := range map[FeatureLevel]byte{2: 7, 3: 8, 4: 9, 5: 10, 6: 11} {
+	for level, format := range map[FeatureLevel]byte{2: 7, 3: 8, 4: 9, 5: 10, 6: 11, 7: 12} {
 		command := RaiseLevel{Level: level}
 		entry, snapshot := AppendCommand(nil, command), AppendImage(nil, applyAll(t, NewImage(), FormatCluster{ClusterID: "c"}, command))
 		if entry[2] != format || snapshot[2] != format {
@@ -128,6 +128,7 @@ func TestLevel3Fixture(t *testing.T) { testLevelFixture(t, 3, "testdata/level-8.
 func TestLevel4Fixture(t *testing.T) { testLevelFixture(t, 4, "testdata/level-9.hex") }
 func TestLevel5Fixture(t *testing.T) { testLevelFixture(t, 5, "testdata/level-10.hex") }
 func TestLevel6Fixture(t *testing.T) { testLevelFixture(t, 6, "testdata/level-11.hex") }
+func TestLevel7Fixture(t *testing.T) { testLevelFixture(t, 7, "testdata/level-12.hex") }
 
 func testLevelFixture(t *testing.T, level FeatureLevel, fixture string) {
 	command := RaiseLevel{Level: level, Generation: [16]byte{7}}

@@ -19,7 +19,7 @@ const (
 	// LevelPeerMin is the highest level of release 0.8.0, the oldest that can be in a cluster with this one.
 	LevelPeerMin FeatureLevel = 5
 	// LevelMax is the highest level that this version supports.
-	LevelMax FeatureLevel = 6
+	LevelMax FeatureLevel = 7
 )
 
 // Errors of feature levels.

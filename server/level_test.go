@@ -33,10 +33,10 @@ func expectFormat(t *testing.T, after, dir string, want meta.FeatureLevel) {
 	}
 }
 
-func TestNewDirectoryHasFormat6(t *testing.T) {
+func TestNewDirectoryHasFormat7(t *testing.T) {
 	dir := t.TempDir()
 	stop(t, start(t, testConfig(t, dir)))
-	expectFormat(t, "formatting", dir, 6)
+	expectFormat(t, "formatting", dir, 7)
 
 	for level := meta.FeatureLevel(3); level <= meta.LevelMax; level++ {
 		text, err := nodedir.ReadSmall(fmt.Sprintf("testdata/format-%d/%s", level, nodedir.Properties))

@@ -203,8 +203,8 @@ func TestStandaloneBrokerStaysAtTheFloorUntilFinalization(t *testing.T) {
 		b.expect(line, code)
 		b.expectLevel(line, 4)
 	}
-	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 6", "run ringlog cluster upgrade finalize", "ignored-settings 5 on-demand", "key-stores 5 pending")
-	b.expect("cluster status", exitOK, "finalization of level 6 is pending")
+	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 7", "run ringlog cluster upgrade finalize", "ignored-settings 5 on-demand", "key-stores 5 pending")
+	b.expect("cluster status", exitOK, "finalization of level 7 is pending")
 	b.stop()
 	b.start(tier) // without an authorizer, the console needs no login
 	b.expectText("the console", b.page("/ui/queues"), "200 OK")
@@ -216,9 +216,9 @@ func TestStandaloneBrokerStaysAtTheFloorUntilFinalization(t *testing.T) {
 	b.expectLevel("the first worker", 4)
 	b.expect("config set broker all "+ignoredSetting, exitOK)
 	b.expectLevel("an ignored setting", 4)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 6", "To use level 6 and end rollback, run ringlog cluster upgrade finalize", "dead-jobs 6 pending")
-	b.expect("cluster upgrade finalize", exitOK, "Finalized at feature level 6.")
-	b.expectLevel("finalization", 6)
+	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 7", "To use level 7 and end rollback, run ringlog cluster upgrade finalize", "dead-jobs 6 pending")
+	b.expect("cluster upgrade finalize", exitOK, "Finalized at feature level 7.")
+	b.expectLevel("finalization", 7)
 }
 
 func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
@@ -230,11 +230,11 @@ func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
 	b.expect("config set broker all "+ignoredSetting, exitRefused,
 		"feature ignored-settings needs feature level 5 and the cluster is at 4; upgrade every node, then run ringlog cluster upgrade finalize")
 	b.expect("queue reset q --topic jobs --to end --execute", exitOK)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 6", "ignored-settings 5 pending")
+	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 7", "ignored-settings 5 pending")
 	b.expectLevel("a rejection", 4)
 
 	b.expect("cluster upgrade finalize", exitOK)
-	b.expectLevel("finalization", 6)
+	b.expectLevel("finalization", 7)
 	b.expect("config set broker all "+ignoredSetting, exitOK)
 }
 
