@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"ringlog/group/share"
@@ -17,18 +16,52 @@ var ErrLockLost error = wire.CodeLockLost
 // Job is a record of a queue. Its memory stays valid after the handler returns.
 type Job struct {
 	Record
-	// Attempt is 1 on the first delivery. It can repeat after a broker failure.
+	// Attempt is 1 until the job has failed. It can repeat after a broker failure.
 	Attempt int
 }
 
 // Handler processes a job. Returning nil accepts it. An error retries it after the group's back-off, unless the
-// error wraps the result of [RetryAfter] or [Reject]. At the group's delivery limit, the job is dead until a re-drive.
+// error wraps the result of [Postpone], [RetryAfter] or [Reject]. At the group's delivery limit, the job is dead until a re-drive.
 // A panic counts as an error, and goes to WorkerConfig.OnError with its stack.
 //
 // ctx ends with the cause ErrLockLost if the job's lock is lost, and with ErrClosed when StopTimeout runs out.
 type Handler func(ctx context.Context, job Job) error
 
-// RetryAfter returns an error that retries the job after delay (at most 7 days) instead of the group's back-off.
+// Postpone returns an error that runs the job again after delay (at most 7 days). It is for a job that cannot run yet,
+// for example because of a rate limit. That is no failure, so it uses no attempt, and can be repeated without limit.
+// A broker of release 0.9.0 or older can only treat it like [RetryAfter], which the worker reports to OnError.
+func Postpone(delay time.Duration) error {
+	delay = min(max(delay, 0), share.DelayMillisMax*time.Millisecond)
+	return &verdict{wire.Postpone, int32((delay + time.Millisecond - 1).Milliseconds()), errPostponed}
+}
+
+var (
+	errPostponed = errors.New("the job was postponed")
+	// errNotBegun is the result of a job that no handler has seen.
+	errNotBegun = &verdict{wire.Postpone, 0, errors.New("the worker stopped before the job began")}
+	// errInterrupted replaces the result of a handler that gave up because StopTimeout ended its context.
+	errInterrupted = &verdict{wire.Postpone, 0, errors.New("the worker stopped before the job was done")}
+)
+
+// isPostponed reports whether a handler's result uses no attempt.
+func isPostponed(result error) bool {
+	v, ok := errors.AsType[*verdict](result)
+	return ok && v.outcome == wire.Postpone
+}
+
+// unlessInterrupted returns a handler's result, or errInterrupted if the result only says that the worker ended ctx.
+func unlessInterrupted(ctx context.Context, result error) error {
+	if result == nil || context.Cause(ctx) != ErrClosed {
+		return result
+	}
+	if _, decided := errors.AsType[*verdict](result); !decided && (errors.Is(result, context.Canceled) || errors.Is(result, ErrClosed)) {
+		return errInterrupted
+	}
+	return result
+}
+
+// RetryAfter returns an error that fails the job, and retries it after delay (at most 7 days) instead of the group's
+// back-off. Like any failure, it uses an attempt.
 func RetryAfter(delay time.Duration, reason error) error {
 	return &verdict{wire.Release, int32(min(max(delay.Milliseconds(), 1), share.DelayMillisMax)), reason}
 }
@@ -65,8 +98,7 @@ func (id recordID) ack(result error) wire.Ack {
 	if result == nil {
 		return ack
 	}
-	text := result.Error()
-	ack.Outcome, ack.Reason = wire.Release, strings.ToValidUTF8(text[:min(len(text), share.ReasonBytesMax)], "")
+	ack.Outcome, ack.Reason = wire.Release, share.CutReason(result.Error())
 	if v, ok := errors.AsType[*verdict](result); ok {
 		ack.Outcome, ack.DelayMillis = v.outcome, v.delayMillis
 	}

@@ -2,24 +2,29 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"time"
 
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
 
-// decodeJobs returns the locked records of a delivery. After an error it returns those before the corrupt batch.
-func decodeJobs(d *wire.Delivery) (jobs []Job, err error) {
+// decodeJobs returns the locked records of a delivery. A corrupt batch costs only its own jobs: undecodable has their
+// offsets, and err the first cause.
+func decodeJobs(d *wire.Delivery) (jobs, undecodable []Job, err error) {
 	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
 	defer reader.Close()
 	locked := d.Locked
 	for rest := d.Batches; len(rest) > 0 && len(locked) > 0; {
-		var batch record.Batch
-		if batch, rest, err = record.Next(rest); err == nil {
-			err = batch.Check()
+		batch, after, failure := record.Next(rest)
+		if failure != nil { // the next batch cannot be found
+			err = cmp.Or(err, failure)
+			break
 		}
-		if err != nil {
-			return jobs, err
+		rest = after
+		if failure = batch.Check(); failure != nil {
+			err = cmp.Or(err, failure)
+			continue
 		}
 		for reader.Reset(batch); len(locked) > 0 && reader.Next(); {
 			r := reader.Record()
@@ -32,11 +37,26 @@ func decodeJobs(d *wire.Delivery) (jobs []Job, err error) {
 				jobs = append(jobs, job)
 			}
 		}
-		if err = reader.Err(); err != nil {
-			return jobs, err
+		err = cmp.Or(err, reader.Err())
+	}
+	if err != nil {
+		undecodable = missingJobs(d, jobs)
+	}
+	return jobs, undecodable, err
+}
+
+// missingJobs returns a job without content for each locked offset that jobs lacks.
+func missingJobs(d *wire.Delivery, jobs []Job) (missing []Job) {
+	for _, l := range d.Locked {
+		for offset := l.First; offset <= l.Last && len(missing) < 2*workerJobsMax; offset++ {
+			if len(jobs) > 0 && jobs[0].Offset == offset {
+				jobs = jobs[1:]
+			} else {
+				missing = append(missing, Job{Record{Topic: d.Topic, Partition: d.Partition.Number, Offset: offset}, int(l.Count)})
+			}
 		}
 	}
-	return jobs, nil
+	return missing
 }
 
 func copyRecord(r *record.Record) Record {

@@ -29,7 +29,8 @@ type WorkerConfig struct {
 	// Prefetch is how many more jobs may be locked ahead of the handlers. It speeds up short jobs, but other
 	// workers cannot take them. Default 0.
 	Prefetch int
-	// StopTimeout is how long locked jobs may still run after the context of Work has ended. Default 10 s.
+	// StopTimeout is how long running jobs may go on after the context of Work has ended. Default 10 s.
+	// A handler that then returns its context's error uses no attempt of its job.
 	// If a handler then ignores its context, Work gives its job back and returns ErrTimeout without waiting for it.
 	StopTimeout time.Duration
 	// Flush, if set, makes the work of finished handlers durable. It runs before each batch of results is sent, so
@@ -73,7 +74,8 @@ type worker struct {
 
 // Work joins a share group and calls handler for each job, until ctx ends or an error such as ErrDenied makes
 // further work impossible. It renews the locks of running jobs and survives broker failures. Delivery is at
-// least once. After ctx has ended, Work finishes the jobs it holds, waits for the brokers to confirm them and returns nil.
+// least once. After ctx has ended, Work finishes the running jobs and gives back the others, which uses none of
+// their attempts. It waits for the brokers to confirm the results and returns nil.
 // [Client.Close] stops it in the same way, and it then returns ErrClosed.
 func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler) error {
 	if err := config.normalize(); err != nil || handler == nil {

@@ -114,9 +114,13 @@ func (w *worker) dispatch(locks *lease, response *wire.Acquired) (backoff time.D
 	var tasks []*task
 	for i := range response.Deliveries {
 		d := &response.Deliveries[i]
-		jobs, err := decodeJobs(d)
-		if err != nil { // the remaining locks expire, which counts towards the delivery limit
-			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+		lock := time.Duration(response.LockMillis) * time.Millisecond
+		jobs, undecodable, err := decodeJobs(d)
+		if err != nil {
+			err = fmt.Errorf("%w: cannot decode a batch of jobs: %w", ErrCorrupt, err)
+			for _, t := range locks.hold(d.Partition, undecodable, lock) {
+				t.finish(err) // a failure, so that the job dies in the end, with this reason
+			}
 		} else if d.Code != 0 {
 			err = d.Code
 		}
@@ -126,7 +130,7 @@ func (w *worker) dispatch(locks *lease, response *wire.Acquired) (backoff time.D
 		if err != nil {
 			backoff = max(backoff, w.backoffAfter(err))
 		}
-		tasks = append(tasks, locks.hold(d.Partition, jobs, time.Duration(response.LockMillis)*time.Millisecond)...)
+		tasks = append(tasks, locks.hold(d.Partition, jobs, lock)...)
 	}
 	if len(tasks) == 0 {
 		return backoff

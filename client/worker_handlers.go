@@ -6,7 +6,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime/debug"
 	"sync"
@@ -62,8 +61,8 @@ func (p *handlerPool) abandonAll() {
 // serve runs tasks until there are no more, or until it has lost its slot.
 func (p *handlerPool) serve(slot *atomic.Pointer[task]) {
 	for t := range p.worker.tasks {
-		if t.ctx.Err() != nil {
-			p.finish(t, RetryAfter(0, errors.New("the worker stopped before the job began")))
+		if t.mustNotBegin() {
+			p.finish(t, errNotBegun)
 		} else if !p.run(slot, t) {
 			return
 		}
@@ -90,7 +89,7 @@ func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 		}
 		if counters := &p.worker.client.counters; result == nil {
 			counters.jobsSucceeded.Add(1)
-		} else {
+		} else if !isPostponed(result) {
 			counters.jobsFailed.Add(1)
 		}
 		p.finish(t, result)
@@ -103,6 +102,7 @@ func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 	if result = p.handler(ctx, t.job); result != nil {
 		_ = result.Error() // panics here, and not later, for a nil pointer in the interface
 	}
+	result = unlessInterrupted(t.ctx, result)
 	returned = true
 	return true
 }

@@ -35,6 +35,7 @@ type lease struct {
 	conn       *conn
 	hasResults signal
 	lockChange signal
+	postponing postponeSupport
 
 	mu       sync.Mutex
 	held     map[recordID]*task // nil once the connection has failed
@@ -120,10 +121,12 @@ func (l *lease) sendResults() {
 		}
 		if err := l.worker.flush(l.spareTime()); err != nil {
 			for _, t := range finished {
-				t.ack = t.id.ack(err)
+				if t.ack.Outcome != wire.Postpone {
+					t.ack = t.id.ack(err)
+				}
 			}
 		}
-		l.send(finished, func(t *task) wire.Ack { return t.ack }, (*task).settle)
+		l.send(finished, (*task).supportedAck, (*task).settle)
 	}
 }
 

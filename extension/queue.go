@@ -10,6 +10,7 @@ import (
 type Queues interface {
 	// FetchJobs locks jobs and calls use for each. A job counts as request memory until use returns. Once use has been
 	// called, the only error is one of use. Jobs that are not acknowledged are delivered again when their locks expire.
+	// If use fails, the jobs that it has not seen go back to the queue without using an attempt.
 	FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error
 	// Acknowledge returns an *Error or nil for each of up to 1,000 acknowledgements. Nil means durable, except for Renew.
 	// ErrConflict means that the lock is gone; after ErrUnavailable the outcome is unknown. If err is not nil, none was applied.
@@ -31,7 +32,7 @@ type Job struct {
 	Partition int32
 	// Receipt names this delivery. Only the principal that fetched the job can use it.
 	Receipt string
-	// DeliveryCount is 1 at the first delivery.
+	// DeliveryCount is 1 until the job has failed.
 	DeliveryCount int
 	// Lock is how long the job is locked by the fetch and by each renewal.
 	Lock time.Duration
@@ -42,19 +43,20 @@ type Job struct {
 // Outcome is what a worker does with a job.
 type Outcome int8
 
-// The outcomes, numbered as in Kafka's protocol.
+// The outcomes, numbered as in Kafka's protocol, which has all but Postpone.
 const (
-	Accept  Outcome = iota + 1 // finish it
-	Release                    // deliver it again
-	Reject                     // make it dead
-	Renew                      // keep it locked
+	Accept   Outcome = iota + 1 // finish it
+	Release                     // deliver it again, which uses an attempt
+	Reject                      // make it dead
+	Renew                       // keep it locked
+	Postpone                    // deliver it again without using an attempt, because it cannot run yet or has not begun
 )
 
 // Acknowledgement gives a job its outcome.
 type Acknowledgement struct {
 	Receipt string
 	Outcome Outcome
-	// Delay replaces the group's back-off in a Release, unless it is 0.
+	// Delay replaces the group's back-off in a Release, unless it is 0. In a Postpone, 0 is no delay.
 	Delay time.Duration
 	// Reason becomes the message of a dead letter. It has at most 256 bytes.
 	Reason string

@@ -15,6 +15,7 @@ var queueMetrics = []metric{
 	queueMetric("delivered_records_total", "Records locked for a worker, including retries.", counter, func(m *broker.ShareMetrics) int64 { return m.Acquired }),
 	queueMetric("accepted_records_total", "Records that workers accepted.", counter, func(m *broker.ShareMetrics) int64 { return m.Accepted }),
 	queueMetric("released_records_total", "Records that workers released for a retry.", counter, func(m *broker.ShareMetrics) int64 { return m.Released }),
+	queueMetric("postponed_records_total", "Records that went back to their queue without using an attempt, because they were postponed or had not begun.", counter, func(m *broker.ShareMetrics) int64 { return m.Postponed }),
 	queueMetric("rejected_records_total", "Records that workers rejected.", counter, func(m *broker.ShareMetrics) int64 { return m.Rejected }),
 	queueMetric("renewed_locks_total", "Record locks that workers renewed.", counter, func(m *broker.ShareMetrics) int64 { return m.Renewed }),
 	queueMetric("expired_locks_total", "Record locks that expired.", counter, func(m *broker.ShareMetrics) int64 { return m.Expired }),

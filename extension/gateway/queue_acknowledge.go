@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 
 // renewalJoinTimeout keeps an unavailable coordinator from holding up a renewal.
 const renewalJoinTimeout = time.Second
+
+// unknownPostpone is part of the error with which releases up to 0.9.0 reject a postponement.
+const unknownPostpone = "invalid acknowledgement: unknown type 5"
 
 // receipt names one delivery of a job.
 type receipt struct {
@@ -101,7 +105,26 @@ func (g *Gateway) settle(ctx context.Context, topic *broker.Topic, w worker, job
 		})
 	}
 	calls.Wait()
+	g.releaseInstead(ctx, topic, w, jobs, results)
 	return results
+}
+
+// releaseInstead repeats as releases the postponements that a leader of release 0.9.0 or older did not understand. That
+// uses an attempt, but so would the expiry of the lock.
+func (g *Gateway) releaseInstead(ctx context.Context, topic *broker.Topic, w worker, jobs []settlement, results []error) {
+	var releases []settlement
+	var indexes []int
+	for i, job := range jobs {
+		if job.Ack.Type == share.Postpone && results[i] != nil && strings.Contains(results[i].Error(), unknownPostpone) {
+			job.Ack.Type, job.Ack.DelayMillis = share.Release, max(job.Ack.DelayMillis, 1) // 0 would select the back-off
+			releases, indexes = append(releases, job), append(indexes, i)
+		}
+	}
+	if len(releases) > 0 {
+		for n, err := range g.settle(ctx, topic, w, releases) {
+			results[indexes[n]] = err
+		}
+	}
 }
 
 // serveSettle applies each job on its own, so that one lost lock does not fail the others.

@@ -18,7 +18,7 @@ import (
 
 const (
 	// roundTime is how long a fetch waits at all leaders together before it checks access again. It waits at one at a
-	// time, since giving back surplus jobs would use up their attempts.
+	// time, so that it locks no surplus jobs.
 	roundTime = 250 * time.Millisecond
 	// leaderRetryTime is how long a fetch that has found no job tries an unavailable leader, even if it asked to wait less.
 	leaderRetryTime = 5 * time.Second
@@ -49,7 +49,7 @@ type lockedPart struct {
 
 // FetchJobs implements extension.Queues.
 func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use func(extension.Job) error) error {
-	d := delivery{session: s, use: use}
+	d := delivery{session: s, use: use, seen: map[receipt]bool{}}
 	r.Wait = min(max(r.Wait, 0), readWaitMax)
 	err := s.do(ctx, apistats.ShareFetch, r.Wait+operationTimeout, func(ctx context.Context) (err error) {
 		if r.JobsMax < 1 || r.JobsMax > jobsMax {
@@ -62,6 +62,12 @@ func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use fun
 	})
 	for i := 0; err == nil && i < len(d.locked.Parts); i++ {
 		err = d.deliver(ctx, &d.locked.Parts[i])
+	}
+	if len(d.locked.Parts) > 0 {
+		d.settleUnseen(ctx, worker{r.Group, d.topic.ID, s.security.Principal()})
+	}
+	if err == nil && len(d.seen) == 0 {
+		return d.failed
 	}
 	return err
 }
@@ -159,17 +165,22 @@ func (g *Gateway) lockAtPeer(ctx context.Context, topic *broker.Topic, leader in
 	if err != nil || ctx.Err() == nil {
 		return response, err
 	}
-	var jobs []settlement
-	for _, part := range response.Body.Parts {
+	g.settle(calling, topic, request.Worker, response.Body.givenBack(nil)) // after a failure, the locks expire
+	return message[lockResult]{}, ctx.Err()
+}
+
+// givenBack returns a postponement without delay for each locked job that is not in seen.
+func (l *lockResult) givenBack(seen map[receipt]bool) (jobs []settlement) {
+	for _, part := range l.Parts {
 		for _, a := range part.Ranges {
 			for offset := a.First; offset <= a.Last; offset++ {
-				release := share.Ack{First: offset, Last: offset, Type: share.AckType(extension.Release), DelayMillis: 1} // no back-off
-				jobs = append(jobs, settlement{receipt{part.Partition, offset, response.Body.Lease}, release})
+				if r := (receipt{part.Partition, offset, l.Lease}); !seen[r] {
+					jobs = append(jobs, settlement{r, share.Ack{First: offset, Last: offset, Type: share.Postpone}})
+				}
 			}
 		}
 	}
-	g.settle(calling, topic, request.Worker, jobs) // after a failure, the locks expire
-	return message[lockResult]{}, ctx.Err()
+	return jobs
 }
 
 func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (response message[lockResult], err error) {
@@ -208,28 +219,50 @@ type delivery struct {
 	topic  *broker.Topic
 	locked lockResult
 	use    func(extension.Job) error
-	// failed is an error that further reads would meet too.
+	// failed is a temporary error that further reads would meet too.
 	failed error
+	// seen has the jobs that were passed to use, and unreadable a renewal with the reason for those among them that had an error.
+	seen       map[receipt]bool
+	unreadable []settlement
 }
 
-// deliver calls use for every locked offset of a partition.
+// settleUnseen gives back the jobs that the worker did not get. It also tells the leader why a job was unreadable, so
+// that the job has a reason when it dies. After a failure, the locks expire.
+func (d *delivery) settleUnseen(ctx context.Context, w worker) {
+	if jobs := append(d.locked.givenBack(d.seen), d.unreadable...); len(jobs) > 0 {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveBackTime)
+		defer cancel()
+		d.g.settle(ctx, d.topic, w, jobs)
+	}
+}
+
+// deliver calls use for the locked offsets of a partition, except those that cannot be read at the moment.
 func (d *delivery) deliver(ctx context.Context, part *lockedPart) error {
 	var holding admission.Holding
 	defer d.g.Memory.Give(&holding)
 	var page extension.Page
 	for _, a := range part.Ranges {
 		for offset := a.First; offset <= a.Last; offset++ {
+			id := receipt{part.Partition, offset, d.locked.Lease}
 			job := extension.Job{Record: extension.Record{Offset: offset}, Partition: part.Partition, DeliveryCount: int(a.Count),
-				Receipt: receipt{part.Partition, offset, d.locked.Lease}.String(), Lock: time.Duration(d.locked.LockMillis) * time.Millisecond}
+				Receipt: id.String(), Lock: time.Duration(d.locked.LockMillis) * time.Millisecond}
 			if offset >= page.Next {
 				d.g.Memory.Give(&holding)
 				page, job.Err = d.readFrom(ctx, part, offset, &holding)
+			}
+			if d.failed != nil {
+				return nil
 			}
 			if i, found := slices.BinarySearchFunc(page.Records, offset, func(r extension.Record, offset int64) int { return cmp.Compare(r.Offset, offset) }); found {
 				job.Record = page.Records[i]
 			} else if job.Err == nil {
 				job.Err = fail(extension.ErrNotFound, "there is no readable record at offset %d", offset)
 			}
+			if job.Err != nil {
+				renewal := share.Ack{First: offset, Last: offset, Type: share.Renew, Reason: share.CutReason("cannot read the job: " + job.Err.Error())}
+				d.unreadable = append(d.unreadable, settlement{id, renewal})
+			}
+			d.seen[id] = true
 			if err := d.use(job); err != nil {
 				return err
 			}
@@ -255,7 +288,7 @@ func (d *delivery) readFrom(ctx context.Context, part *lockedPart, offset int64,
 	if err == nil && page.Next <= offset {
 		err = fail(extension.ErrUnavailable, "offset %d could not be read in time", offset)
 	}
-	if errors.Is(err, extension.ErrUnavailable) {
+	if errors.Is(err, extension.ErrUnavailable) || err != nil && ctx.Err() != nil {
 		d.failed = err
 	}
 	return page, err

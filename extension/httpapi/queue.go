@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -43,7 +44,9 @@ func (x *exchange) fetchJobs() error {
 	e, separator, unreadable := encoder{write: x.write, binary: r.binary}, "", []jobResult{}
 	e.raw(`{"jobs":[`) // stays in the buffer until there is a job
 	request := extension.JobRequest{Group: x.r.PathValue("group"), Topic: r.Topic, JobsMax: cmp.Or(r.RecordsMax, 1), Wait: r.Wait}
+	var unsent []extension.Acknowledgement
 	err = x.session.FetchJobs(x.ctx, request, func(job extension.Job) error {
+		unsent = append(unsent, extension.Acknowledgement{Receipt: job.Receipt, Outcome: extension.Postpone})
 		if job.Err != nil { // listed apart, so that no worker accepts it as an empty job
 			unreadable = append(unreadable, resultOf(job.Receipt, &position{job.Partition, job.Offset}, job.Err))
 			return nil
@@ -53,12 +56,15 @@ func (x *exchange) fetchJobs() error {
 		separator = ","
 		return e.err
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		list, _ := json.Marshal(unreadable) // has only strings and integers
+		e.raw(`],"unreadable":` + string(list) + "}\n")
+		err = e.flush()
 	}
-	list, _ := json.Marshal(unreadable) // has only strings and integers
-	e.raw(`],"unreadable":` + string(list) + "}\n")
-	return e.flush()
+	if err != nil && len(unsent) > 0 { // no worker can begin a job of an incomplete response
+		_, _ = x.session.Acknowledge(context.WithoutCancel(x.ctx), request.Group, request.Topic, unsent...) // otherwise the locks expire
+	}
+	return err
 }
 
 // jobsMax is the limit of extension.Queues.
@@ -104,7 +110,7 @@ func (x *exchange) renewJobs() error {
 	return x.settle(acks)
 }
 
-var outcomes = map[string]extension.Outcome{"accept": extension.Accept, "release": extension.Release, "reject": extension.Reject}
+var outcomes = map[string]extension.Outcome{"accept": extension.Accept, "release": extension.Release, "reject": extension.Reject, "postpone": extension.Postpone}
 
 func (x *exchange) acknowledgeJobs() error {
 	jobs, err := decodeJobs[struct {
@@ -119,7 +125,7 @@ func (x *exchange) acknowledgeJobs() error {
 	acks := make([]extension.Acknowledgement, len(jobs))
 	for i, job := range jobs {
 		if outcomes[job.Outcome] == 0 {
-			return invalid("entry %d of jobs needs an outcome of accept, release or reject, not %.64q", i, job.Outcome)
+			return invalid("entry %d of jobs needs an outcome of accept, postpone, release or reject, not %.64q", i, job.Outcome)
 		}
 		acks[i] = extension.Acknowledgement{Receipt: job.Receipt, Outcome: outcomes[job.Outcome], Delay: time.Duration(job.DelayMillis) * time.Millisecond, Reason: job.Reason}
 	}

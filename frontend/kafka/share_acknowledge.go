@@ -123,6 +123,8 @@ func (a *shareAcks) add(part *broker.ShareAcks, first, last int64, types []int8)
 	for i, number := range types {
 		kind, offset := share.AckType(number), first+int64(i)
 		switch {
+		case kind > share.Renew:
+			part.Err = fmt.Errorf("%w: unknown type %d", share.ErrInvalidAck, kind)
 		case kind == share.Renew && !a.renews:
 			part.Err = fmt.Errorf("%w: renewal needs version 2 and IsRenewAck", share.ErrInvalidAck)
 		case i > 0 && types[i-1] == number:

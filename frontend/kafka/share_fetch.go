@@ -73,9 +73,13 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 	for i := 0; access.Revocable() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait
 		part := &fetched.records.Parts[i]
 		if err := cmp.Or(c.checkShareTopic(part.Topic), access.Check(meta.OpRead, meta.ACLGroup, s.key.group)); err != nil {
-			*part = broker.SharePart{SharePartition: part.SharePartition, Err: err}
+			fetched.records.Withhold(part, err)
 		}
 	}
+	if c.session.ctx.Err() != nil { // the connection has ended, even if its share sessions do not know it yet
+		fetched.records.GiveBack(nil)
+	}
+	fetched.records.HandOver()
 	access.Mute(pause)
 	answer.AcquisitionLockTimeoutMillis, c.fetched = s.LockMillis(), fetched
 }

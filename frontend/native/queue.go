@@ -54,6 +54,12 @@ func (q *queueLocks) close() {
 	}
 }
 
+func (q *queueLocks) isClosed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed
+}
+
 // stopWaiting ends the wait of the current Acquire and of any later one.
 func (q *queueLocks) stopWaiting() {
 	q.mu.Lock()
@@ -136,8 +142,11 @@ func (c *call) acquire(ctx context.Context, request *wire.Acquire) (wire.Message
 	}
 	records := session.Fetch(ctx, fetch)
 	defer records.Release()
+	if c.queue.isClosed() { // the session may not know it yet
+		records.GiveBack(wire.CodeUnavailable)
+	}
 	for i := range records.Parts {
-		response.Deliveries = append(response.Deliveries, c.delivery(request.Group, &records.Parts[i]))
+		response.Deliveries = append(response.Deliveries, c.delivery(request.Group, records, &records.Parts[i]))
 	}
 	c.throttleAcquire(c.security.SettleFetch(c.clientID, deposit, records.Bytes))
 	return response, nil
@@ -166,13 +175,14 @@ func (c *call) readable(partitions []wire.Partition, response *wire.Acquired) (a
 }
 
 // delivery checks access again, because it may have been revoked during the wait.
-func (c *call) delivery(groupID string, part *broker.SharePart) wire.Delivery {
+func (c *call) delivery(groupID string, records *broker.ShareRecords, part *broker.SharePart) wire.Delivery {
 	d := wire.Delivery{Partition: wire.Partition{Topic: part.Topic, Number: part.Partition}}
 	topic, err := c.topicFor(meta.OpRead, part.Topic)
 	if err == nil {
 		err = c.security.Check(meta.OpRead, meta.ACLGroup, groupID)
 	}
 	if d.Code = codeOf(err); err != nil {
+		records.Withhold(part, err)
 		return d
 	}
 	d.Topic, d.Code, d.Batches = topic.Name, codeOf(part.Err), bytes.Join(part.Batches, nil)

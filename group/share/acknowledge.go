@@ -1,7 +1,9 @@
 package share
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	"ringlog/internal/base/planted"
 )
@@ -9,23 +11,31 @@ import (
 // AckType is the verdict on a record, numbered as in Kafka's protocol.
 type AckType int8
 
-// The acknowledgement types.
+// The acknowledgement types. Kafka has all but Postpone.
 const (
 	Gap AckType = iota
 	Accept
 	Release
 	Reject
 	Renew
+	// Postpone ends a delivery that has not failed, or has not even begun. It uses no attempt.
+	Postpone
 )
 
 // Ack acknowledges the offsets from First to Last.
 type Ack struct {
 	First, Last int64
 	Type        AckType
-	// DelayMillis replaces the group's back-off in a Release, unless it is 0.
+	// DelayMillis replaces the group's back-off in a Release, unless it is 0. In a Postpone, 0 is no delay.
 	DelayMillis int64
-	// Reason becomes the message of the dead letter if this Release or Reject causes one.
+	// Reason becomes the message of the dead letter if this Release or Reject causes one. A Renew keeps it for the
+	// case that the delivery ends without a reason.
 	Reason string
+}
+
+// CutReason shortens a text to valid UTF-8 of at most ReasonBytesMax bytes.
+func CutReason(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), ReasonBytesMax)], "")
 }
 
 // Acknowledge applies all of acks or none. The result may be confirmed once the returned sequence number is committed.
@@ -60,12 +70,12 @@ func CheckAcks(acks []Ack) error {
 			return fmt.Errorf("%w: %d to %d is not a range of offsets", ErrInvalidAck, a.First, a.Last)
 		case i > 0 && a.First <= acks[i-1].Last:
 			return fmt.Errorf("%w: ranges must ascend and not overlap, but %d follows %d", ErrInvalidAck, a.First, acks[i-1].Last)
-		case a.Type < Gap || a.Type > Renew:
+		case a.Type < Gap || a.Type > Postpone:
 			return fmt.Errorf("%w: unknown type %d", ErrInvalidAck, a.Type)
 		case a.DelayMillis < 0 || a.DelayMillis > DelayMillisMax:
 			return fmt.Errorf("%w: the delay must be from 0 to %d ms", ErrInvalidAck, DelayMillisMax)
-		case a.DelayMillis > 0 && a.Type != Release:
-			return fmt.Errorf("%w: only a release can have a delay", ErrInvalidAck)
+		case a.DelayMillis > 0 && a.Type != Release && a.Type != Postpone:
+			return fmt.Errorf("%w: only a release or a postponement can have a delay", ErrInvalidAck)
 		case len(a.Reason) > ReasonBytesMax:
 			return fmt.Errorf("%w: the reason is longer than %d bytes", ErrInvalidAck, ReasonBytesMax)
 		}
@@ -91,6 +101,11 @@ func (p *Partition) apply(r *run, a *Ack) {
 	case Renew:
 		p.Counts.Renewed += r.size()
 		p.wait(r, p.nowMillis+p.settings.LockMillis)
+		r.reason = cmp.Or(a.Reason, r.reason)
+	case Postpone:
+		p.Counts.Postponed += r.size()
+		r.count--
+		p.putBack(r, a.DelayMillis)
 	case Release:
 		p.Counts.Released += r.size()
 		delayMillis := a.DelayMillis
@@ -99,7 +114,7 @@ func (p *Partition) apply(r *run, a *Ack) {
 		}
 		p.fail(r, delayMillis, a.Reason)
 	case Reject:
-		p.archive(r, Rejected, a.Reason)
+		p.archive(r, Rejected, cmp.Or(a.Reason, r.reason))
 	default:
 		if a.Type == Accept {
 			p.Counts.Accepted += r.size()
@@ -123,10 +138,15 @@ func (p *Partition) ReleaseAll(holder Holder) {
 // fail ends a delivery without a verdict on the record.
 func (p *Partition) fail(r *run, delayMillis int64, reason string) {
 	if r.count >= p.settings.DeliveryLimit && !planted.DeliverExhausted.On() {
-		p.archive(r, Exhausted, reason)
+		p.archive(r, Exhausted, cmp.Or(reason, r.reason))
 		return
 	}
-	r.state, r.holder, r.untilMillis, r.sequence = available, 0, 0, p.Touch()
+	p.putBack(r, delayMillis)
+}
+
+// putBack makes a locked run available after a delay.
+func (p *Partition) putBack(r *run, delayMillis int64) {
+	r.state, r.holder, r.untilMillis, r.sequence, r.reason = available, 0, 0, p.Touch(), ""
 	if delayMillis > 0 {
 		p.wait(r, p.nowMillis+delayMillis)
 	}

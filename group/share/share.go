@@ -3,7 +3,8 @@
 //
 //	new ──▶ available ──Acquire──▶ acquired ──accept, gap──▶ finished
 //	            ▲                     │  │                      ▲
-//	            └─release, expiry ────┘  └─reject, exhausted─▶ archiving
+//	            └─release, expiry,────┘  └─reject, exhausted─▶ archiving
+//	              postpone
 //
 // Only unfinished offsets take memory, as runs of equal state. Every other offset below the next new one is finished.
 //
@@ -51,7 +52,7 @@ type Holder uint64
 
 // Counts are running totals of records since the state was loaded.
 type Counts struct {
-	Acquired, Accepted, Released, Rejected, Renewed, Expired, Exhausted, Lost, Redriven int64
+	Acquired, Accepted, Released, Postponed, Rejected, Renewed, Expired, Exhausted, Lost, Redriven int64
 }
 
 // Add adds other to c.
@@ -59,6 +60,7 @@ func (c *Counts) Add(other Counts) {
 	c.Acquired += other.Acquired
 	c.Accepted += other.Accepted
 	c.Released += other.Released
+	c.Postponed += other.Postponed
 	c.Rejected += other.Rejected
 	c.Renewed += other.Renewed
 	c.Expired += other.Expired

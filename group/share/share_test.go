@@ -73,7 +73,7 @@ func TestInvalidAcknowledgementsChangeNothing(t *testing.T) {
 	for ack, want := range map[Ack]error{
 		{First: 5, Last: 4}:                               ErrInvalidAck,
 		{First: 1, Last: 2}:                               ErrInvalidAck,
-		{First: 5, Last: 5, Type: 5}:                      ErrInvalidAck,
+		{First: 5, Last: 5, Type: 6}:                      ErrInvalidAck,
 		{First: 5, Last: 5, Type: Accept, DelayMillis: 1}: ErrInvalidAck,
 		{First: 5, Last: 5, Type: Release, DelayMillis: DelayMillisMax + 1}: ErrInvalidAck,
 		{First: 5, Last: 5, Type: Reject, Reason: strings.Repeat("x", 257)}: ErrInvalidAck,

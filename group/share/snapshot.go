@@ -38,6 +38,7 @@ func (p *Partition) Snapshot() (snapshot []byte, sequence uint64) {
 		stored := run{r.first, r.last, attributes{count: r.count, cause: r.cause, reason: r.reason}}
 		if r.state == acquired {
 			stored.count--
+			stored.reason = ""
 		} else if !planted.ForgetDueTime.On() {
 			stored.untilMillis = r.untilMillis
 		}

@@ -7,7 +7,7 @@ const (
 	KindAcknowledge
 )
 
-// Outcome is what an Ack does with a record. The numbers are Kafka's.
+// Outcome is what an Ack does with a record. The numbers up to Renew are Kafka's.
 type Outcome uint8
 
 // Outcomes.
@@ -16,6 +16,7 @@ const (
 	Release
 	Reject
 	Renew
+	Postpone // uses no attempt; brokers up to 0.9.0 respond with CodeInvalidRequest
 )
 
 // QueueHeartbeat joins (epoch 0), stays in or leaves (epoch -1) a share group. The response is an Assignment.
@@ -100,7 +101,7 @@ type Ack struct {
 	Partition   Partition
 	Offset      int64
 	Outcome     Outcome
-	DelayMillis int32  // Release only; 0 selects the group's back-off
+	DelayMillis int32  // Release, where 0 selects the group's back-off, and Postpone
 	Reason      string // Release and Reject only
 }
 

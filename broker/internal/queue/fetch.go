@@ -51,6 +51,8 @@ type Records struct {
 
 	heldBytes int64
 	chunks    []*shareChunk
+	// session is set until HandOver.
+	session *Session
 }
 
 // Part is what a Request has acquired in one partition.
@@ -66,8 +68,9 @@ type Part struct {
 // HeldBytes returns the memory that the batches occupy until Release.
 func (r *Records) HeldBytes() int64 { return r.heldBytes }
 
-// Release gives back the memory of the batches.
+// Release gives back the memory of the batches. Every Records must be released.
 func (r *Records) Release() {
+	r.HandOver()
 	for _, c := range r.chunks {
 		c.release()
 	}
@@ -128,6 +131,7 @@ func (s *Session) Fetch(ctx context.Context, q Request) *Records {
 	if f.result.Parts = f.firstPart[:0]; q.RecordsMax <= 0 {
 		return &f.result
 	}
+	s.openFetch(&f.result)
 	s.mu.Lock()
 	s.turn++
 	turn := s.turn

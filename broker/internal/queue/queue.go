@@ -288,7 +288,7 @@ type Metrics struct {
 	// DeadPending is how many records wait for their dead letters.
 	DeadPending int64
 	// These count records.
-	Acquired, Accepted, Released, Rejected, Renewed, Expired, Exhausted, Lost, Redriven int64
+	Acquired, Accepted, Released, Postponed, Rejected, Renewed, Expired, Exhausted, Lost, Redriven int64
 	// DeadLetterFailures counts attempts, and DeadLetterLoops the letters left out because they would have closed a cycle.
 	DeadLetters, DeadLetterFailures, DeadLetterLoops int64
 	// Stores counts requests to coordinators.
@@ -313,7 +313,7 @@ func (s *Service) Metrics() Metrics {
 	return Metrics{
 		Sessions: sessions, Partitions: int64(len(all)), DeadPending: pending,
 		Acquired: counts.Acquired, Accepted: counts.Accepted, Released: counts.Released, Rejected: counts.Rejected, Renewed: counts.Renewed,
-		Expired: counts.Expired, Exhausted: counts.Exhausted, Lost: counts.Lost, Redriven: counts.Redriven,
+		Postponed: counts.Postponed, Expired: counts.Expired, Exhausted: counts.Exhausted, Lost: counts.Lost, Redriven: counts.Redriven,
 		DeadLetters: s.deadLetters.Load(), DeadLetterFailures: s.deadLetterFailures.Load(), DeadLetterLoops: s.deadLetterLoops.Load(),
 		Stores: s.stores.Load(), StoreFailures: s.storeFailures.Load(), StoredBytes: s.storedBytes.Load(),
 		OmittedCopies: s.omittedCopies.Load(),

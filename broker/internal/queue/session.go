@@ -26,6 +26,9 @@ type Session struct {
 	turn int
 	// delivered is when a fetch last acquired records.
 	delivered time.Time
+	// openFetches have not handed over their records. releaseDue says that Close has left the locks to the last of them.
+	openFetches int
+	releaseDue  bool
 }
 
 // shareSeat is a session's use of a share-partition.
@@ -65,10 +68,18 @@ func (s *Session) Close() {
 		return
 	}
 	close(s.closed)
-	partitions := slices.Collect(maps.Values(g.partitions))
 	g.sessions--
 	g.shares.sessions--
 	g.maybeRemove()
+	g.shares.mu.Unlock()
+	s.releaseLocksAfterFetches()
+}
+
+// releaseLocks counts every record that the session holds as failed.
+func (s *Session) releaseLocks() {
+	g := s.group
+	g.shares.mu.Lock()
+	partitions := slices.Collect(maps.Values(g.partitions))
 	g.shares.mu.Unlock()
 	s.plug()
 	defer s.unplug()
