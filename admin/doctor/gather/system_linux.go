@@ -23,7 +23,7 @@ func gatherSystem(f *doctor.Facts) {
 	f.Ring.Disabled = readNumber("/proc/sys/kernel/io_uring_disabled")
 	f.Ring.Seccomp = seccompMode(readText("/proc/self/status"))
 	f.ZeroCopy = probeZeroCopy()
-	f.Processor.Quota = groupProcessors(procfs.ControlGroups(readText("/proc/self/cgroup")))
+	f.Processor.Quota = procfs.Files(readText).CPULimit().Cores
 	f.Clock.Source = readText("/sys/devices/system/clocksource/clocksource0/current_clocksource")
 	f.Network.Congestion, f.Network.Qdisc = readText("/proc/sys/net/ipv4/tcp_congestion_control"), readText("/proc/sys/net/core/default_qdisc")
 	var clock unix.Timex // modes 0: only asks
@@ -45,7 +45,7 @@ func probeZeroCopy() doctor.ZeroCopy {
 func gatherMemory(m *doctor.Memory) {
 	meminfo := readText("/proc/meminfo")
 	m.PhysicalBytes, m.AvailableBytes = meminfoBytes(meminfo, "MemTotal"), meminfoBytes(meminfo, "MemAvailable")
-	m.GroupBytes = groupMemory(ownGroupsV1("memory"), "/sys/fs/cgroup", procfs.ControlGroups(readText("/proc/self/cgroup")))
+	m.GroupBytes = procfs.Files(readText).MemoryLimit()
 	m.Overcommit = readNumber("/proc/sys/vm/overcommit_memory")
 	m.HugePages = chosen(readText("/sys/kernel/mm/transparent_hugepage/enabled"))
 }
@@ -103,52 +103,6 @@ func container() string {
 		return name
 	}
 	return os.Getenv("container") // as lxc, systemd-nspawn and podman set it
-}
-
-// groupMemory is the least limit of memory of the control groups, 0 for none. memory.high counts as one, because the
-// kernel stalls a process above it that has nothing to reclaim.
-func groupMemory(directoriesV1 []string, root string, groups []string) (limit int64) {
-	var paths []string
-	for _, directory := range directoriesV1 {
-		paths = append(paths, filepath.Join(directory, "memory.limit_in_bytes"))
-	}
-	for _, group := range groups {
-		paths = append(paths, filepath.Join(root, group, "memory.max"), filepath.Join(root, group, "memory.high"))
-	}
-	for _, path := range paths {
-		bytes, err := strconv.ParseInt(readText(path), 10, 64)
-		if err == nil && bytes > 0 && bytes < 1<<60 && (limit == 0 || bytes < limit) {
-			limit = bytes
-		}
-	}
-	return limit
-}
-
-// groupProcessors is the least share of CPUs that the control groups grant, 0 for all.
-func groupProcessors(groups []string) (share float64) {
-	for _, group := range groups {
-		quota, period, _ := strings.Cut(readText(filepath.Join("/sys/fs/cgroup", group, "cpu.max")), " ")
-		share = lesser(share, quota, period)
-	}
-	for _, directory := range ownGroupsV1("cpu") {
-		share = lesser(share, readText(filepath.Join(directory, "cpu.cfs_quota_us")), readText(filepath.Join(directory, "cpu.cfs_period_us")))
-	}
-	return share
-}
-
-func ownGroupsV1(controller string) []string {
-	return procfs.ControlGroupsV1(readText("/proc/self/cgroup"), readText("/proc/self/mountinfo"), controller)
-}
-
-// lesser is share or quota through period, whichever is less; 0 and what is no number
-// are no limit.
-func lesser(share float64, quota, period string) float64 {
-	of, errOf := strconv.ParseFloat(quota, 64)
-	in, errIn := strconv.ParseFloat(period, 64)
-	if errOf != nil || errIn != nil || of <= 0 || in <= 0 || share > 0 && share <= of/in {
-		return share
-	}
-	return of / in
 }
 
 func readText(path string) string {

@@ -2,7 +2,6 @@
 package procfs
 
 import (
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,41 +79,4 @@ func unescape(text string) string {
 // under says whether a path is a directory or lies below it.
 func under(directory, at string) bool {
 	return directory == "/" || at == directory || strings.HasPrefix(at, directory+"/")
-}
-
-// ControlGroups returns the group of /proc/self/cgroup, version 2, and those that it lies in, the
-// innermost first. In a container the outermost is the container's own.
-func ControlGroups(cgroup string) (groups []string) {
-	for line := range strings.Lines(cgroup) {
-		if group, found := strings.CutPrefix(strings.TrimSpace(line), "0::"); found {
-			for group = path.Clean("/" + group); ; group = path.Dir(group) {
-				groups = append(groups, group)
-				if group == "/" {
-					return groups
-				}
-			}
-		}
-	}
-	return []string{"/"}
-}
-
-// ControlGroupsV1 returns the directories of the process's version 1 group for a controller and
-// of its ancestors, innermost first. A container may mount only a subtree of the hierarchy.
-func ControlGroupsV1(cgroup, mountinfo, controller string) (directories []string) {
-	group := "/"
-	for line := range strings.Lines(cgroup) {
-		if f := strings.SplitN(strings.TrimSpace(line), ":", 3); len(f) == 3 && slices.Contains(strings.Split(f[1], ","), controller) {
-			group = f[2]
-		}
-	}
-	at := Mount{Root: "/", Point: "/sys/fs/cgroup/" + controller}
-	for line := range strings.Lines(mountinfo) {
-		if m, ok := parseMount(line); ok && m.Kind == "cgroup" && slices.Contains(m.Options, controller) && under(m.Root, group) {
-			at = m
-		}
-	}
-	for group = path.Clean("/" + strings.TrimPrefix(group, at.Root)); group != "/"; group = path.Dir(group) {
-		directories = append(directories, path.Join(at.Point, group))
-	}
-	return append(directories, at.Point)
 }

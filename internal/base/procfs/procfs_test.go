@@ -1,7 +1,6 @@
 package procfs
 
 import (
-	"slices"
 	"testing"
 )
 
@@ -30,26 +29,5 @@ func TestTheMountOfADirectoryIsFound(t *testing.T) {
 	}
 	if _, ok := MountOf("", "/"); ok {
 		t.Error("a mount was found in nothing")
-	}
-}
-
-func TestNestedControlGroups(t *testing.T) {
-	groups := ControlGroups("1:name=systemd:/x\n0::/system.slice/ringlog.service\n")
-	if len(groups) != 3 || groups[0] != "/system.slice/ringlog.service" || groups[2] != "/" {
-		t.Errorf("%q", groups)
-	}
-}
-
-func TestNestedControlGroupsV1(t *testing.T) {
-	const cgroup = "5:cpu,cpuacct:/other\n4:memory:/pods/a\n0::/\n"
-	for root, want := range map[string][]string{
-		"/":       {"/cg/memory/pods/a", "/cg/memory/pods", "/cg/memory"},
-		"/pods":   {"/cg/memory/a", "/cg/memory"},
-		"/pods/a": {"/cg/memory"},
-	} {
-		mounts := "30 25 0:26 " + root + " /cg/memory rw - cgroup cgroup rw,memory\n31 25 0:27 / /cg/cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
-		if got := ControlGroupsV1(cgroup, mounts, "memory"); !slices.Equal(got, want) {
-			t.Errorf("with %s mounted: %q, want %q", root, got, want)
-		}
 	}
 }

@@ -112,7 +112,7 @@ func (fs root) limitedDevices() (numbers []string) {
 			numbers = append(numbers, number)
 		}
 	}
-	v1, v2 := fs.groups("blkio")
+	v1, v2 := procfs.Files(fs.text).Groups("blkio")
 	for _, t := range throttles {
 		add(v1[0] + "/blkio.throttle." + t.limitV1)
 	}

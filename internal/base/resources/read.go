@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,15 +79,6 @@ func (fs root) read(devices []string, shaped map[string]float64) (r Reading) {
 	return r
 }
 
-// groups returns the directories of the process's cgroups, innermost first.
-func (fs root) groups(controllerV1 string) (v1, v2 []string) {
-	own := fs.text("/proc/self/cgroup")
-	for _, group := range procfs.ControlGroups(own) {
-		v2 = append(v2, path.Join("/sys/fs/cgroup", group))
-	}
-	return procfs.ControlGroupsV1(own, fs.text("/proc/self/mountinfo"), controllerV1), v2
-}
-
 func (fs root) cpuSeconds(task string) float64 {
 	stat := fs.text(task + "/stat")
 	stat = stat[strings.LastIndex(stat, ")")+1:]
@@ -107,14 +97,9 @@ func (fs root) cpu() (cpu CPU, threads map[string]float64) {
 	times := procfs.TimesOf(fs.text("/proc/stat"), allowed) // the mask includes offline CPUs
 	cpu.Allowed, cpu.IdleSeconds, cpu.StolenSeconds = times.Online, times.IdleSeconds, times.StolenSeconds
 	cpu.Seconds = fs.cpuSeconds("/proc/self")
-	v1, v2 := fs.groups("cpu")
-	for _, group := range slices.Concat(v1, v2) {
-		limit := fs.text(group+"/cpu.max") + fs.text(group+"/cpu.cfs_quota_us") + " " + fs.text(group+"/cpu.cfs_period_us")
-		quota, period := field(limit, 0), field(limit, 1)
-		if quota > 0 && period > 0 && (cpu.QuotaCores == 0 || quota/period < cpu.QuotaCores) {
-			cpu.QuotaCores = quota / period
-			cpu.ThrottledSeconds = field(after(fs.text(group+"/cpu.stat"), "nr_throttled "), 0) * period / 1e6
-		}
+	if quota := procfs.Files(fs.text).CPULimit(); quota.Cores > 0 {
+		cpu.QuotaCores = quota.Cores
+		cpu.ThrottledSeconds = field(after(fs.text(quota.StatFile), "nr_throttled "), 0) * quota.PeriodSeconds
 	}
 	return cpu, threads
 }
@@ -132,7 +117,7 @@ var throttles = []struct {
 
 // diskCaps uses the cgroup's own counters, because a throttle counts operations before the device merges them.
 func (fs root) diskCaps(number, name string) (caps []Cap) {
-	v1, v2 := fs.groups("blkio")
+	v1, v2 := procfs.Files(fs.text).Groups("blkio")
 	keyed := func(file, key string) string {
 		_, value, _ := strings.Cut(after(fs.text(file), number+" "), key)
 		return value

@@ -2,7 +2,6 @@ package stalls
 
 import (
 	"os"
-	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -54,20 +53,8 @@ func (t *throttle) update(now time.Duration) {
 
 func (t *throttle) resolve(now time.Duration) {
 	t.statFiles, t.resolvedAt = nil, now
-	own := t.read("/proc/self/cgroup")
-	consider := func(directory, quotaFile string) {
-		quota, _, _ := strings.Cut(strings.TrimSpace(t.read(path.Join(directory, quotaFile))), " ")
-		if micros, _ := strconv.ParseInt(quota, 10, 64); micros > 0 {
-			t.statFiles = append(t.statFiles, path.Join(directory, "cpu.stat"))
-		}
-	}
-	for _, group := range procfs.ControlGroups(own) {
-		consider(path.Join("/sys/fs/cgroup", group), "cpu.max")
-	}
-	if strings.Contains(own, "cpu") { // version 1 names its controllers
-		for _, directory := range procfs.ControlGroupsV1(own, t.read("/proc/self/mountinfo"), "cpu") {
-			consider(directory, "cpu.cfs_quota_us")
-		}
+	for _, quota := range procfs.Files(t.read).CPUQuotas() {
+		t.statFiles = append(t.statFiles, quota.StatFile)
 	}
 }
 
