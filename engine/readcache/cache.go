@@ -4,7 +4,8 @@
 // The memory is one anonymous mapping, divided into slabs of 2 MiB. A goroutine copies offered bytes into a slab
 // (copier.go) while CPU time is idle (admission.go). A full slab is marked MADV_FREE: under memory pressure the kernel
 // then discards its pages as it would clean page cache, and they read as zeros. Read therefore copies the bytes out, and
-// afterwards checks that their pages still exist (slab.go). Nothing but the two slabs being filled is ever dirty.
+// afterwards checks that their pages still exist (slab.go). Nothing but the two slabs being filled is ever dirty. As in the
+// page cache, a slab joins the kernel's active list, and so a container's working set, only when it is read a second time.
 //
 //	Offer ─▶ queue ─▶ copier ─▶ open slab ─▶ MADV_FREE ─▶ reused (eviction.go), or discarded by the kernel
 //	                                 └────────────┴─▶ Read
@@ -114,6 +115,7 @@ type Cache struct {
 	empty  slabList // slabs without spans, which may still have pages
 	unused slabList // slabs without pages
 	slabs  int      // that have been made
+	reread []*slab  // that the copier has yet to activate
 }
 
 // SpareBytes returns the size of the cache for a process with a budget, on a machine or in a cgroup with so much RAM.
@@ -205,7 +207,7 @@ func (c *Cache) pin(spans []span, f *File, from, to int64) []span {
 	spans = append(spans, f.covering(from, to)...)
 	for _, s := range spans {
 		s.slab.readers++
-		c.noteHit(s.slab, now)
+		c.noteHit(s.slab, min(s.to, to)-max(s.from, from), now)
 	}
 	return spans
 }

@@ -1,6 +1,7 @@
 package readcache
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -124,6 +125,7 @@ func (p *copier) run() {
 			}
 			p.serve(o)
 		case <-p.woken:
+			p.activateReread()
 			p.endWindow()
 			trim.Reset(trimAfter)
 		case <-trim.C:
@@ -178,6 +180,9 @@ func (p *copier) copy(o Offer) {
 		from = gapFrom + bytes
 		c.mu.Lock()
 		c.addSpan(o.File, span{from: gapFrom, to: from, slab: open.slab, at: open.end, verified: o.Verified})
+		if o.Source == Loaded {
+			open.slab.readBytes += bytes
+		}
 		spans := len(open.slab.owners)
 		c.mu.Unlock()
 		open.end += bytes
@@ -209,13 +214,25 @@ func (p *copier) sealSlab(source Source) {
 	p.open[source] = openSlab{}
 	s.seal()
 	p.failed = p.failed || markFree(s.memory) != nil
-	activate(s.memory)
+	deactivate(s.memory)
 	now := c.options.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.used = now
 	c.filled[source].push(s)
+	c.noteIfReread(s)
 	c.noteIfEmpty(s)
+}
+
+func (p *copier) activateReread() {
+	c := p.cache
+	c.mu.Lock()
+	slabs := slices.DeleteFunc(c.reread, func(s *slab) bool { return !s.active || s.liveBytes == 0 }) // reused or dropped since
+	c.reread = nil
+	c.mu.Unlock()
+	for _, s := range slabs {
+		activate(s.memory)
+	}
 }
 
 // trim returns the pages of empty slabs to the system, so that deleted data does not count as resident.

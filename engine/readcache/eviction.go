@@ -30,6 +30,7 @@ func (c *Cache) takeSlab(source Source, now time.Duration) *slab {
 		c.removeSpans(s)
 		s.unlink()
 		s.sealed.Store(false)
+		s.readBytes, s.active = 0, false
 	}
 	return s
 }
@@ -55,10 +56,21 @@ func (c *Cache) grows() bool {
 	return c.empty.count == 0 && (c.unused.count > 0 || int64(c.slabs)*slabBytes < c.options.Bytes)
 }
 
-func (c *Cache) noteHit(s *slab, now time.Duration) {
+func (c *Cache) noteHit(s *slab, bytes int64, now time.Duration) {
 	s.used = now
 	if loaded := &c.filled[Loaded]; s.list == loaded {
 		loaded.push(s)
+	}
+	s.readBytes += bytes
+	c.noteIfReread(s)
+}
+
+// noteIfReread has a filled slab activated once half of it is read a second time. The reads of one consumer overlap a little.
+func (c *Cache) noteIfReread(s *slab) {
+	if !s.active && s.list != nil && 2*s.readBytes > 3*s.liveBytes && len(c.reread) < c.slabs {
+		s.active = true
+		c.reread = append(c.reread, s)
+		c.copier.wake()
 	}
 }
 

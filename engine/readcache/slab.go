@@ -27,6 +27,8 @@ type slab struct {
 	owners       []owner
 	liveBytes    int64 // in spans
 	readers      int
+	readBytes    int64         // since it was opened, including the reads from the device that filled it
+	active       bool          // its pages are on the kernel's active list, or are about to be
 	used         time.Duration // when it was filled or last read
 	list         *slabList     // nil while the copier has it
 	older, newer *slab

@@ -53,15 +53,21 @@ func populate(memory []byte) { _ = unix.Madvise(memory, unix.MADV_POPULATE_WRITE
 
 func markFree(memory []byte) error { return unix.Madvise(memory, unix.MADV_FREE) }
 
-// activate moves the pages of a slab to the kernel's active list, as two reads do with page cache. MADV_FREE leaves them
-// on the inactive list, where reclaim would take them before any page cache that is in use. Without it the cache
-// still works, so errors are ignored.
+// deactivate puts the pages of a sealed slab on the kernel's inactive list, which is no part of a container's working set.
+// MADV_FREE does that only for new pages. The cache works without this function and activate, so they ignore errors.
 //
-// The kernel counts only accesses through small page table entries. Advice for a part of a huge page converts its entry,
-// and the same advice for the rest joins the mapping again. Slabs are first used in order, so it stays in a few pieces.
-func activate(memory []byte) {
+// It also prepares for activate, since the kernel counts only accesses through small page table entries. Advice for a
+// part of a huge page converts its entry, and the same advice for the rest joins the mapping again. Slabs are first
+// sealed in order, so the mapping stays in a few pieces.
+func deactivate(memory []byte) {
+	_ = unix.Madvise(memory, unix.MADV_COLD)
 	_ = unix.Madvise(memory[:os.Getpagesize()], unix.MADV_NOHUGEPAGE)
 	_ = unix.Madvise(memory, unix.MADV_NOHUGEPAGE)
+}
+
+// activate moves the pages of a slab to the kernel's active list, as two reads do with page cache. On the inactive list,
+// reclaim would take them before any page cache that is in use.
+func activate(memory []byte) {
 	for range 2 {
 		_ = unix.Madvise(memory, unix.MADV_POPULATE_READ)
 	}

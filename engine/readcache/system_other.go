@@ -19,6 +19,8 @@ func populate([]byte) {}
 
 func markFree([]byte) error { return errors.ErrUnsupported }
 
+func deactivate([]byte) {}
+
 func activate([]byte) {}
 
 func discard([]byte) {}
