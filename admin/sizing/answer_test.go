@@ -65,7 +65,7 @@ func TestGivenBrokersOpenWithTheirCapacity(t *testing.T) {
 		"rate=50k": "enough for 50,000 records/s",
 	} {
 		p := planOf(t, "broker_count=3 nic=1Gbps "+rate)
-		if text := screenOf(p); !strings.HasPrefix(text, opening+" "+next) || (Plans{p}).Report(false).Sections[0].Text[0] != opening {
+		if text := screenOf(p); !strings.HasPrefix(text, opening+" each storing 35.532 TB at that rate "+next) || (Plans{p}).Report(false).Sections[0].Text[0] != opening {
 			t.Errorf("%s: %s", rate, text)
 		}
 	}
@@ -97,6 +97,18 @@ func TestNotesFollowFromTheResult(t *testing.T) {
 			if notes := strings.Join(planOf(t, words).Warnings, "\n"); strings.Contains(notes, c.note) != want {
 				t.Errorf("%q: want %q: %t\n%s", words, c.note, want, notes)
 			}
+		}
+	}
+}
+
+func TestHeadlineSaysWhatEachBrokerStores(t *testing.T) {
+	for inputs, want := range map[string]string{
+		"rate=50k retention=7d":               "3 brokers at 10 Gbps, each storing 30.24 TB,",
+		"rate=50k retention=1d":               "3 brokers at 10 Gbps, each storing 4.32 TB,",
+		"rate=50k retention=7d disk_size=4TB": "38 brokers at 10 Gbps, each storing 2.3874 TB,",
+	} {
+		if got := (Plans{planOf(t, inputs)}).Summary()[0].Text[0]; !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %s", inputs, got)
 		}
 	}
 }

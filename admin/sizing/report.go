@@ -43,23 +43,28 @@ func (p *Plan) headline() string {
 	}
 	c := p.Capacity
 	if c == nil {
-		return fmt.Sprintf("%s at %s, bound by %s (%s without headroom)", brokerCount(p.Brokers), p.NIC, resource, Count.Format(p.values["minimum"]))
+		return fmt.Sprintf("%s at %s, %s, bound by %s", brokerCount(p.Brokers), p.NIC, p.Storage(), resource)
 	}
 	return fmt.Sprintf("%s at %s can carry %s, bound by %s", brokerCount(c.Brokers), p.NIC, recordRate(c.Rate), resource)
 }
+
+// Storage says what each broker of the answer must store.
+func (p *Plan) Storage() string { return "each storing " + Bytes.Format(p.answered["broker_stored"]) }
 
 // qualifiers are the lines below the headline.
 func (p *Plan) qualifiers() []string {
 	r := p.Range
 	varies := r != nil && (r.RateLow != r.RateHigh || r.BrokersLow != r.BrokersHigh)
 	if p.Capacity != nil {
+		lines := append([]string{p.Storage() + " at that rate"}, p.CapacityDetails()...)
 		if !varies {
-			return p.CapacityDetails()
+			return lines
 		}
-		return append(p.CapacityDetails(), fmt.Sprintf("range from the spread, with margins: %s to %s",
+		return append(lines, fmt.Sprintf("range from the spread, with margins: %s to %s",
 			Number.Format(p.Inputs.varied(-1).capacity().Rate), recordRate(p.Inputs.varied(1).capacity().Rate)))
 	}
-	lines := []string{fmt.Sprintf("next limit: %s, which alone needs %s", p.Next.Resource, Count.Format(ceil(p.Next.Brokers)))}
+	lines := []string{fmt.Sprintf("%s without headroom; next limit: %s, which alone needs %s",
+		Count.Format(p.values["minimum"]), p.Next.Resource, Count.Format(ceil(p.Next.Brokers)))}
 	if varies {
 		lines = append(lines, fmt.Sprintf("range from the spread: %s to %s brokers; %s saturate at %s to %s", Count.Format(r.BrokersLow),
 			Count.Format(r.BrokersHigh), Count.Format(p.values["brokers"]), PerSecond.Format(r.RateLow), PerSecond.Format(r.RateHigh)))

@@ -22,7 +22,7 @@ func TestPlanPrecedenceAndOutputs(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireAll(t, succeed(t, script{}, "", "plan", file, "--preset=1gbps", "--rate=1e6", "--explain", "--sensitivity", "--html", page),
-		"128 brokers at 1 Gbps, bound by network", "13 brokers at 10 Gbps", "per_day = ingest * 86400", "SENSITIVITY")
+		"128 brokers at 1 Gbps, each storing", "bound by network", "13 brokers at 10 Gbps", "per_day = ingest * 86400", "SENSITIVITY")
 	if html, err := os.ReadFile(page); !strings.Contains(string(html), "<svg") {
 		t.Errorf("the page has no plot: %v", err)
 	}

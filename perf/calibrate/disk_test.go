@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -33,18 +34,18 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 		answer   string
 		says     string
 	}{
-		"link, for 1 Gbps":        {lab.Runs{link}, "rate=100k nic=1Gbps", sizing.Assumed, "6 brokers at 1 Gbps, bound by network", "the link limited"},
+		"link, for 1 Gbps":        {lab.Runs{link}, "rate=100k nic=1Gbps", sizing.Assumed, "6 brokers at 1 Gbps, .*bound by network", "the link limited"},
 		"link, for 10 Gbps":       {lab.Runs{link}, "rate=100k", sizing.Assumed, "3 brokers", "assumes disks of 1 GB/s"},
 		"search on a link":        {lab.Runs{link, runAt(11_900, 12_500, lab.LimitUnknown)}, "rate=100k", sizing.Assumed, "3 brokers", "the link limited"},
-		"paced, disk":             {lab.Runs{runAt(244_000, 1e6, lab.LimitDiskBytes)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by disk throughput", "The disk limited"},
-		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Assumed, "7 brokers at 10 Gbps, bound by assumed disk", "needs 25 brokers"},
+		"paced, disk":             {lab.Runs{runAt(244_000, 1e6, lab.LimitDiskBytes)}, "", sizing.Measured, "25 brokers at 10 Gbps, .*bound by disk throughput", "The disk limited"},
+		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Assumed, "7 brokers at 10 Gbps, .*bound by assumed disk", "needs 25 brokers"},
 		"paced, older":            {lab.Runs{runAt(244_000, 1e6, "")}, "", sizing.Assumed, "7 brokers", "limit is unknown"},
 		"paced, in flight":        {lab.Runs{runAt(244_000, 1e6, lab.LimitInFlight)}, "", sizing.Assumed, "7 brokers", "too little in flight"},
 		"paced, generator":        {lab.Runs{runAt(244_000, 1e6, lab.LimitGenerator)}, "", sizing.Assumed, "7 brokers", "needs 25 brokers"},
 		"sustained, older":        {lab.Runs{runAt(244_000, 244_000, "")}, "", sizing.Assumed, "7 brokers", "sustained its offered rate"},
-		"given disk":              {lab.Runs{runAt(244_000, 0, "")}, "disk_throughput=500MB/s", sizing.Given, "13 brokers at 10 Gbps, bound by disk throughput", "disk-throughput 500 MB/s"},
+		"given disk":              {lab.Runs{runAt(244_000, 0, "")}, "disk_throughput=500MB/s", sizing.Given, "13 brokers at 10 Gbps, .*bound by disk throughput", "disk-throughput 500 MB/s"},
 		"three disks":             {lab.Runs{cluster}, "", sizing.Measured, "100 brokers", "125 MB/s is its throughput"},
-		"operations":              {lab.Runs{volume}, "", sizing.Assumed, "150 brokers at 10 Gbps, bound by disk operations", "disk-iops 3,000/s"},
+		"operations":              {lab.Runs{volume}, "", sizing.Assumed, "150 brokers at 10 Gbps, .*bound by disk operations", "disk-iops 3,000/s"},
 		"operations, not counted": {lab.Runs{runAt(40_000, 0, lab.LimitDiskOperations)}, "", sizing.Measured, "150 brokers", "at least"},
 	} {
 		measured, err := fromRuns(c.runs)
@@ -56,7 +57,7 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 		if plan.Inputs["read_interference"].Basis == sizing.Measured {
 			t.Errorf("%s: read interference is measured without a consumer", name)
 		}
-		if plan.Inputs["disk_throughput"].Basis != c.disk || !strings.HasPrefix(text, c.answer) || !strings.Contains(strings.Join(strings.Fields(text), " "), c.says) {
+		if plan.Inputs["disk_throughput"].Basis != c.disk || !regexp.MustCompile("^"+c.answer).MatchString(text) || !strings.Contains(strings.Join(strings.Fields(text), " "), c.says) {
 			t.Errorf("%s: want %q, %q and a disk that is %s:\n%s", name, c.answer, c.says, c.disk, text)
 		}
 	}
