@@ -39,6 +39,8 @@ type Queue struct {
 	Backlog
 	Workers    []Worker    `json:"workers"`
 	Partitions []Partition `json:"partitions"`
+	// Settings is set by ReadSettings.
+	Settings Settings `json:"settings,omitempty"`
 }
 
 // Worker is a member of a share group.

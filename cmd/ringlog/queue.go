@@ -55,7 +55,7 @@ func newQueueList(app *application) *cobra.Command {
 		Example: "  ringlog queue list --json",
 		Args:    exactly(),
 	}
-	app.showQueues(command, func(queues []*queueadmin.Queue) {
+	app.showQueues(command, nil, func(queues []*queueadmin.Queue) {
 		rows := [][]string{append([]string{"GROUP", "STATE", "WORKERS"}, backlogHeadings...)}
 		for _, q := range queues {
 			rows = append(rows, append([]string{q.Group, q.State, strconv.Itoa(len(q.Workers))}, backlogCells(q.Backlog)...))
@@ -73,7 +73,7 @@ func newQueueDescribe(app *application) *cobra.Command {
 		Example: "  ringlog queue describe mailer",
 		Args:    cobra.ArbitraryArgs,
 	}
-	app.showQueues(command, func(queues []*queueadmin.Queue) {
+	app.showQueues(command, (*queueadmin.Queue).ReadSettings, func(queues []*queueadmin.Queue) {
 		for i, q := range queues {
 			if i > 0 {
 				fmt.Fprintln(app.output)
@@ -84,12 +84,17 @@ func newQueueDescribe(app *application) *cobra.Command {
 	return command
 }
 
-// showQueues makes command describe the queues of its arguments, or all.
-func (app *application) showQueues(command *cobra.Command, forPeople func([]*queueadmin.Queue)) {
+// showQueues makes command describe the queues of its arguments, or all. addDetails may be nil.
+func (app *application) showQueues(command *cobra.Command, addDetails func(*queueadmin.Queue, context.Context, *kgo.Client) error, forPeople func([]*queueadmin.Queue)) {
 	app.clientFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, names []string) error {
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 			queues, err := describeQueues(ctx, client, admin, names)
+			for _, q := range queues {
+				if err == nil && addDetails != nil {
+					err = addDetails(q, ctx, client)
+				}
+			}
 			if err != nil {
 				return err
 			}
@@ -159,17 +164,15 @@ func backlogCells(b queueadmin.Backlog) []string {
 	return cells
 }
 
-// defaultsSummaries explains each meta.QueueDefaults by its name.
-var defaultsSummaries = map[string]string{
-	meta.QueueDefaultsRinglog.String():   "start at earliest, read committed records, back off",
-	meta.QueueDefaultsKafka.String():     "start at latest, read uncommitted records, retry at once",
-	meta.QueueDefaultsUndecided.String(): "the first worker decides",
-}
-
 func (app *application) printQueue(q *queueadmin.Queue) {
 	fmt.Fprintf(app.output, "queue %s: %s, %s, dead-letter topic: %s\n", printable(q.Group), q.State, count(len(q.Workers), "worker"), printable(cmp.Or(q.DeadLetterTopic, "none")))
-	if summary := defaultsSummaries[q.Defaults]; summary != "" {
-		fmt.Fprintf(app.output, "defaults: %s (%s)\n", q.Defaults, summary)
+	if q.Defaults == meta.QueueDefaultsUndecided.String() {
+		fmt.Fprintf(app.output, "defaults: %s (the first worker decides)\n", q.Defaults)
+	} else if q.Defaults != "" {
+		fmt.Fprintf(app.output, "defaults: %s\n", printable(q.Defaults))
+	}
+	if len(q.Settings) > 0 {
+		fmt.Fprintf(app.output, "in effect: %s\n", escapeControls(q.Settings.String()))
 	}
 	partitions := [][]string{append([]string{"TOPIC", "PARTITION", "START"}, backlogHeadings...)}
 	for _, p := range q.Partitions {
