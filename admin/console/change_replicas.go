@@ -63,7 +63,7 @@ func cancelReassignments(r *request) (*task, error) {
 		return &task{cancels: true, run: func(ctx context.Context, t *taskRun) (string, error) {
 			canceled, err := rebalance.New(t.client).Cancel(ctx)
 			if err != nil && canceled > 0 {
-				err = fmt.Errorf("the moves were canceled, but removing the throttle failed: %w", err)
+				err = fmt.Errorf("the moves were canceled, but their throttle stays: %w", err)
 			}
 			return "Canceled " + plural(canceled, "move") + ".", err
 		}}, nil

@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -13,31 +17,36 @@ import (
 	"ringlog/meta"
 )
 
+const throttledTopicsShown = 5
+
 type rebalancePreview struct {
 	*rowList[*rebalance.Partition]
 	Summary string `json:"summary"`
+	// Throttle says which rate the moves get.
+	Throttle string `json:"throttle"`
 	// Plan identifies the moves. The change makes no others.
 	Plan string `json:"plan"`
 	// Reduces says that some partitions end with fewer replicas.
 	Reduces bool `json:"reduces_replicas"`
 }
 
-func rebalanceThrottle(r *request) string { return cmp.Or(r.text("throttle"), "100MiB") }
-
 func rebalanceCommand(r *request) commandLine {
-	return cli("cluster", "balance", "--execute", "--throttle", rebalanceThrottle(r)).option("--topic", r.commaList("topic")).option("--replication-factor", r.text("replicas"))
+	return cli("cluster", "balance", "--execute").option("--throttle", r.text("throttle")).option("--topic", r.commaList("topic")).option("--replication-factor", r.text("replicas"))
 }
 
 func rebalanceGoal(r *request) (goal rebalance.Goal, throttle int64, err error) {
-	if throttle, err = units.BytesPerSecond(rebalanceThrottle(r)); err != nil {
-		return goal, 0, invalid("throttle: %v", err)
+	throttle = rebalance.UsualThrottle
+	if text := r.text("throttle"); text != "" {
+		if throttle, err = units.BytesPerSecond(text); err != nil {
+			return goal, 0, invalid("throttle: %v", err)
+		}
 	}
 	replicas, err := r.integer("replicas", 0, 1, meta.ReplicationFactorMax)
 	return rebalance.Goal{Topics: r.items("topic"), Replicas: int(replicas)}, throttle, err
 }
 
 func previewOf(plan *rebalance.Plan) *rebalancePreview {
-	preview, hash := &rebalancePreview{Summary: describeMoves(plan)}, sha256.New()
+	preview, hash := &rebalancePreview{Summary: describeMoves(plan), Throttle: plan.DescribeThrottle()}, sha256.New()
 	for _, p := range plan.Moves {
 		fmt.Fprintln(hash, p, p.To)
 		preview.Reduces = preview.Reduces || len(p.To) < len(p.From)
@@ -62,6 +71,9 @@ func (c *Console) previewRebalance(r *request) (preview *rebalancePreview, _ err
 		}
 		return err
 	})
+	if errors.Is(err, rebalance.ErrThrottleInUse) {
+		return nil, conflict("%v", err)
+	}
 	return preview, err
 }
 
@@ -83,6 +95,27 @@ func executeRebalance(r *request) (*task, error) {
 		if err = cluster.Execute(ctx, plan, t.remainingMoves); err == nil {
 			err = cluster.CheckVisible(ctx, plan)
 		}
-		return "Moved " + plural(len(plan.Moves), "partition") + " and removed the throttle.", movesContinue(err)
+		return "Moved " + plural(len(plan.Moves), "partition") + " and removed their throttle.", movesContinue(err)
 	}}, cmp.Or(r.precheckCluster(meta.OpAlterConfigs), err)
+}
+
+// ThrottleInEffect names the topics that are throttled, as far as the user may know them, or is empty.
+func (s *screen) ThrottleInEffect() string {
+	r := s.Request
+	throttle := rebalance.ThrottleOf(r.image)
+	topics := slices.DeleteFunc(slices.Sorted(maps.Keys(throttle.Replicas)), func(topic string) bool {
+		return !r.Allows(meta.OpDescribeConfigs, meta.ACLTopic, topic)
+	})
+	if len(topics) == 0 {
+		return ""
+	}
+	text := "A throttle"
+	if throttle.Rate > 0 && r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName) {
+		text += " of " + rebalance.FormatRate(throttle.Rate) + " per broker"
+	}
+	text += " is set for replicas of " + strings.Join(topics[:min(len(topics), throttledTopicsShown)], ", ")
+	if len(topics) > throttledTopicsShown {
+		text += " and " + plural(len(topics)-throttledTopicsShown, "other topic")
+	}
+	return text + "."
 }

@@ -3,10 +3,9 @@ package rebalance
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,15 +15,12 @@ import (
 )
 
 const (
-	rateSetting     = "follower.replication.throttled.rate"
-	replicasSetting = "follower.replication.throttled.replicas"
-	// listedReplicasMax keeps replicasSetting within the size of a configuration value.
-	listedReplicasMax = 1500
-
 	pollInterval = 500 * time.Millisecond
 	// outageMax is for how long polling may fail, as it does during a failover.
 	outageMax = time.Minute
 )
+
+var errCanceled = errors.New("canceled or replaced")
 
 // Execute starts the moves, reports what remains until they are done, removes the throttle and elects the
 // preferred leaders. If ctx ends first, the cluster carries on with the moves.
@@ -35,11 +31,13 @@ func (c *Cluster) Execute(ctx context.Context, plan *Plan, progress func(remaini
 	if err := c.reassign(ctx, plan.Moves, !plan.keepsFactor, func(p *Partition) []int32 { return p.To }); err != nil {
 		return err
 	}
-	if err := c.await(ctx, *plan, progress); err != nil {
+	if err := c.await(ctx, *plan, progress); errors.Is(err, errCanceled) {
+		return errors.Join(err, c.unthrottle(ctx, plan.topics))
+	} else if err != nil {
 		return err
 	}
-	if err := c.unthrottle(ctx); err != nil {
-		return fmt.Errorf("removing the throttle: %w", err)
+	if err := c.unthrottle(ctx, plan.topics); err != nil {
+		return err
 	}
 	_, err := c.Elect(ctx, nil, false)
 	return err
@@ -55,7 +53,7 @@ func (c *Cluster) Cancel(ctx context.Context) (int, error) {
 	if err := c.reassign(ctx, moves, true, func(*Partition) []int32 { return nil }); err != nil {
 		return 0, err // moves that continue keep their throttle
 	}
-	return len(moves), c.unthrottle(ctx)
+	return len(moves), c.unthrottle(ctx, nil)
 }
 
 // reassign without changesFactor fails for a partition that has gained a replica since the plan was made.
@@ -92,7 +90,9 @@ func (c *Cluster) reassign(ctx context.Context, moves []*Partition, changesFacto
 	return kerr.ErrorForCode(response.ErrorCode)
 }
 
+// await reports a canceled move only after the others have ended, so that the caller can still remove their throttle.
 func (c *Cluster) await(ctx context.Context, plan Plan, progress func(*Plan)) error {
+	var canceled error
 	for reached := time.Now(); len(plan.Moves) > 0; {
 		progress(&plan)
 		if err := sleep(ctx, pollInterval); err != nil {
@@ -104,13 +104,12 @@ func (c *Cluster) await(ctx context.Context, plan Plan, progress func(*Plan)) er
 		} else if err != nil {
 			return err
 		}
-		if plan.Moves, err = unfinished(plan.Moves, partitions); err != nil {
-			return err
-		}
+		plan.Moves, err = unfinished(plan.Moves, partitions)
+		canceled = cmp.Or(canceled, err)
 		plan.measure(c.sizes(ctx))
 		reached = time.Now()
 	}
-	return nil
+	return canceled
 }
 
 func unfinished(moves, current []*Partition) (left []*Partition, err error) {
@@ -123,12 +122,12 @@ func unfinished(moves, current []*Partition) (left []*Partition, err error) {
 		case move == nil:
 		case grewAfter(move, p):
 		case !slices.Equal(p.To, move.To):
-			return nil, fmt.Errorf("the move of %s was canceled or replaced", p)
+			err = cmp.Or(err, fmt.Errorf("the move of %s was %w", p, errCanceled))
 		case !slices.Equal(p.From, p.To):
 			left = append(left, move)
 		}
 	}
-	return left, nil
+	return left, err
 }
 
 // grewAfter reports whether a move is done, and its partition has since begun to grow to its intended factor. Getting
@@ -138,39 +137,4 @@ func grewAfter(move, p *Partition) bool {
 		return false
 	}
 	return !slices.ContainsFunc(except(move.From, move.To...), func(id int32) bool { return slices.Contains(p.From, id) || slices.Contains(p.To, id) })
-}
-
-func (c *Cluster) throttle(ctx context.Context, plan *Plan) error {
-	if plan.Throttle == 0 {
-		return c.unthrottle(ctx)
-	}
-	lists := map[string][]string{}
-	for _, p := range plan.Moves {
-		for _, id := range p.added() {
-			lists[p.Topic] = append(lists[p.Topic], fmt.Sprintf("%d:%d", p.Partition, id))
-		}
-	}
-	changes := []configChange{setConfig(kmsg.ConfigResourceTypeBroker, "", rateSetting, strconv.FormatInt(plan.Throttle, 10))}
-	for topic, list := range lists {
-		if len(list) > listedReplicasMax {
-			list = []string{"*"}
-		}
-		changes = append(changes, setConfig(kmsg.ConfigResourceTypeTopic, topic, replicasSetting, strings.Join(list, ",")))
-	}
-	return c.alter(ctx, changes...)
-}
-
-// unthrottle covers all topics, because an interrupted run may have throttled any of them.
-func (c *Cluster) unthrottle(ctx context.Context) error {
-	partitions, err := c.partitions(ctx)
-	if err != nil {
-		return err
-	}
-	changes := []configChange{setConfig(kmsg.ConfigResourceTypeBroker, "", rateSetting, "")}
-	for _, p := range partitions {
-		if p.Partition == 0 {
-			changes = append(changes, setConfig(kmsg.ConfigResourceTypeTopic, p.Topic, replicasSetting, ""))
-		}
-	}
-	return c.alter(ctx, changes...)
 }

@@ -62,7 +62,8 @@ func (c *Cluster) CheckVisible(ctx context.Context, plan *Plan) error {
 	return err
 }
 
-// CancelMove returns one partition to the replicas that it had. It fails if the move is complete.
+// CancelMove returns one partition to the replicas that it had, and removes the throttle if no other move needs it.
+// It fails if the move is complete.
 func (c *Cluster) CancelMove(ctx context.Context, topic string, number int32) error {
 	p, err := c.partition(ctx, topic, number)
 	if err != nil {
@@ -72,8 +73,14 @@ func (c *Cluster) CancelMove(ctx context.Context, topic string, number int32) er
 		return err
 	}
 	now, err := c.partition(ctx, topic, number)
-	if err == nil && slices.Equal(now.From, p.To) {
-		err = fmt.Errorf("%s is not moving; its replicas are %v", p, now.From)
+	if err != nil {
+		return err
 	}
-	return err
+	if slices.Equal(now.From, p.To) {
+		return fmt.Errorf("%s is not moving; its replicas are %v", p, now.From)
+	}
+	if err := c.unthrottle(ctx, []string{topic}); err != nil {
+		return fmt.Errorf("the move was canceled, but its throttle stays: %w", err)
+	}
+	return nil
 }

@@ -43,10 +43,14 @@ type Plan struct {
 	Running []int32 `json:"running_brokers,omitempty"`
 	Absent  []int32 `json:"absent_brokers,omitempty"`
 
+	// FormerThrottle is the rate of the moves in progress, if the plan changes it.
+	FormerThrottle int64 `json:"former_throttle_bytes_per_second,omitempty"`
+
 	keepsFactor bool
+	topics      []string // of the Goal
 }
 
-// Plan works out the moves that reach goal. It changes nothing.
+// Plan works out the moves that reach goal. It changes nothing. throttle may be UsualThrottle.
 func (c *Cluster) Plan(ctx context.Context, goal Goal, throttle int64) (*Plan, error) {
 	brokers, err := c.brokers(ctx)
 	if err != nil {
@@ -56,10 +60,22 @@ func (c *Cluster) Plan(ctx context.Context, goal Goal, throttle int64) (*Plan, e
 	if err != nil {
 		return nil, fmt.Errorf("describing the partitions: %w", err)
 	}
+	inProgress := moving(partitions) // before place adds to them
+	current, err := c.readThrottle(ctx, partitions)
+	if err != nil {
+		return nil, fmt.Errorf("describing the throttle: %w", err)
+	}
 	if err := cmp.Or(goal.check(brokers, partitions), place(brokers, partitions, goal), c.checkRemoval(ctx, brokers, goal.Evacuate)); err != nil {
 		return nil, err
 	}
-	plan := &Plan{Throttle: throttle, Moves: moving(partitions), keepsFactor: goal.Replicas <= 0}
+	plan := &Plan{Moves: moving(partitions), keepsFactor: goal.Replicas <= 0, topics: goal.Topics}
+	if plan.Throttle, err = current.rateFor(throttle, goal.Topics, inProgress); err != nil {
+		return nil, err
+	}
+	isThrottled := func(p *Partition) bool { return current.Replicas[p.Topic] != "" && covers(goal.Topics, p.Topic) }
+	if plan.Throttle != current.Rate && slices.ContainsFunc(inProgress, isThrottled) {
+		plan.FormerThrottle = current.Rate
+	}
 	sizes, began := c.sizes(ctx), time.Now()
 	if plan.measure(sizes); plan.Bytes == 0 {
 		return plan, nil

@@ -121,7 +121,7 @@ func (app *application) removeController(ctx context.Context, cluster *rebalance
 }
 
 func moveFlags(command *cobra.Command) (throttle *string, cancel *bool) {
-	return command.Flags().String("throttle", "100MiB", "`bytes` per second that each broker may copy; 0 is no limit"),
+	return command.Flags().String("throttle", "", "`bytes` per second that each broker may copy; 0 is no limit (default: the rate that is in use, or 100MiB)"),
 		command.Flags().Bool("cancel", false, "cancel all moves in progress")
 }
 
@@ -154,9 +154,12 @@ func parseBrokerIDs(arguments []string) (ids []int32, err error) {
 }
 
 func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluster, goal rebalance.Goal, throttle string) (*rebalance.Plan, error) {
-	rate, err := app.bytesPerSecond(throttle)
-	if err != nil {
-		return nil, usageErrorf("--throttle %w", err)
+	rate := int64(rebalance.UsualThrottle)
+	if throttle != "" {
+		var err error
+		if rate, err = app.bytesPerSecond(throttle); err != nil {
+			return nil, usageErrorf("--throttle %w", err)
+		}
 	}
 	var announced sync.Once
 	plan, err := cluster.PlanSettled(ctx, goal, rate, func(absent []int32) {
@@ -176,6 +179,9 @@ func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluste
 		fmt.Fprintf(app.output, "and %d more (--json lists all)\n", len(plan.Moves)-movesShown)
 	}
 	fmt.Fprintln(app.output, summarizeMoves(plan))
+	if len(plan.Moves) > 0 {
+		fmt.Fprintln(app.output, plan.DescribeThrottle())
+	}
 	if len(plan.Absent) > 0 {
 		fmt.Fprintf(app.output, "Broker %s is still starting or down, and gets no new replicas. Run ringlog cluster balance once it is up.\n", joinNumbers(plan.Absent))
 	} else if len(plan.Moves) == 0 && len(plan.Running) > 0 {

@@ -53,8 +53,8 @@ func (m *maintained) testHiddenActions(entry string) {
 }
 
 func (m *maintained) testReassignments() {
-	m.stallMoves()
 	for _, link := range []string{"Cancel", "Cancel all"} {
+		m.stallMoves()
 		_, err := m.admin.AlterPartitionAssignments(m.t.Context(), kadm.AlterPartitionAssignmentsReq{"orders": {0: {2}}})
 		must(m.t, err)
 		m.visit(m.ui("reassignments"), "orders-0\t1\t2")
