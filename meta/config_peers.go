@@ -30,6 +30,9 @@ var retentionNames = func() []string {
 	return names
 }()
 
+// DecidesRetention reports whether a broker setting is one of which each broker applies the value that keeps data longest.
+func DecidesRetention(name string) bool { return slices.Contains(retentionNames, name) }
+
 // RetentionSettings are the static settings of one broker that decide when data is deleted. Absent ones have their default.
 type RetentionSettings map[string]string
 

@@ -50,7 +50,7 @@ func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
 }
 
 // judge completes the facts and sets the results of health.Judge.
-func (s *Status) judge(f health.Facts) {
+func (s *Status) judge(f health.Facts, topics ...kmsg.MetadataResponseTopic) {
 	f.NoController, f.Controllers, f.PartitionCount = s.Controller < 0, s.Controllers, s.Partitions
 	if s.FinalizationPending {
 		f.PendingLevel = int(s.AvailableLevel)
@@ -75,6 +75,11 @@ func (s *Status) judge(f health.Facts) {
 		}
 		f.Partitions = append(f.Partitions, health.Partition{DisputedOffsets: disputed, Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
 			InSync: len(p.InSync), BelowMinISR: p.replication.BelowMinISR, Established: p.replication.Established, Replicas: len(p.Replicas), Brokers: p.Replicas})
+	}
+	for _, topic := range topics {
+		for _, p := range topic.Partitions {
+			f.CountLastCopies(p.Replicas, p.ISR, s.offline(p))
+		}
 	}
 	s.Findings, s.Notes, s.DifferingSettings = health.Judge(f), health.Notes(f), f.DifferingSettings()
 	for _, p := range s.Findings {

@@ -146,7 +146,7 @@ func fetchFrom(ctx context.Context, client *kgo.Client, sources []*kgo.Broker, t
 	s.addPartitions(metadata.Topics) // needs the quorum's leader
 	s.addLevels()
 	mirrors, _ := mirror.Send(details, source, mirror.Request{Op: mirror.OpStatus}) // fails where the brokers' facts are partial
-	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors), Waits: s.fetchWaits(details, client)})
+	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors), Waits: s.fetchWaits(details, client)}, metadata.Topics...)
 	return s, ctx.Err()
 }
 

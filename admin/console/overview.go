@@ -146,6 +146,11 @@ func (o *overview) facts(r *request) health.Facts {
 	}
 	f := health.FromImage(r.image, r.seesTopic, stranded...)
 	f.NoController, f.Brokers, f.Controllers = o.Controller < 0, brokers, o.Controllers
+	if o.BrokersUp < len(o.Brokers) {
+		for _, p := range r.image.Partitions() {
+			f.CountLastCopies(p.Replicas, p.ISR, r.image.Leaderless(p))
+		}
+	}
 	return f
 }
 

@@ -85,12 +85,14 @@ func brokersDown(f *Facts) (problems []Problem) {
 	for _, b := range f.Brokers {
 		if b.Down != "" {
 			o := f.outageOf(b.ID)
-			problems = append(problems, Problem{Broker: &b.ID, Summary: fmt.Sprintf("broker %d is %s%s", b.ID, b.Down, o.cause), Remedy: o.remedy, Fixes: o.fixes(b.ID)})
+			problems = append(problems, Problem{Broker: &b.ID, Summary: fmt.Sprintf("broker %d is %s%s", b.ID, b.Down, o.cause), Remedy: o.remedy,
+				Fixes: append(o.fixes(b.ID), f.giveUpFixes(&b)...)})
 		}
 	}
 	return problems
 }
 
+// fixes bring a broker back with its records.
 func (o outage) fixes(id int32) []fix {
 	start := do(adminwire.ActionStart, id)
 	fixes := []fix{lossless("", manual(afterFaultyShutdown+"repair the cause and, "+exportNote).On(id), start)}
@@ -102,11 +104,7 @@ func (o outage) fixes(id int32) []fix {
 		fixes = []fix{lossless("it still runs", manual(o.repair).On(id), wait("it rejoins")), ended,
 			lossy("it still runs, and does not rejoin after the repair", restartLoss, do(adminwire.ActionStop, id), exportUnreplicated(id), start)}
 	}
-	return append(fixes,
-		lossless("its disks are lost", manual("give it empty data directories").On(id), start),
-		lossless("it is gone for good", manual("add a broker if fewer would remain than a topic has replicas"), run("cluster", "decommission", fmt.Sprint(id))),
-		lossy("its disks are lost, and it reports that they may have a last copy", "the records that only those disks had",
-			manual("start once with --set "+discardLastCopies).On(id)))
+	return fixes
 }
 
 // bringBack returns the steps for a broker that is down, as part of the fix of another problem.

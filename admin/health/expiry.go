@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ringlog/internal/adminwire"
+	"ringlog/meta"
 )
 
 var (
@@ -21,7 +22,8 @@ var (
 		},
 		remedy: "Correct that cause before its disks fill or, if its time is right, end the pause with `ringlog cluster expiry resume --execute`."}
 	retentionHeldRule = Rule{Kind: "retention-held", Severity: Warning, doc: "operating/expiry.md#retention-settings", broker: heldSettings,
-		remedy: "Give the settings that its log names one value, in every broker's file or with `ringlog config set broker all NAME=VALUE`."}
+		remedyFor: heldRemedy,
+		remedy:    "Give the settings that its log names one value in every broker's file, and remove any that a broker has of its own, which `ringlog config list broker ID` shows."}
 )
 
 // wrongClocks names each node once, also a dedicated controller, which only its peers report.
@@ -46,4 +48,17 @@ func heldSettings(_ *Facts, b *Broker) string {
 		return "started without " + strings.Join(kept, ", ") + ", and keeps data as long as before"
 	}
 	return when(len(b.Expiry.HeldBy) > 0, "keeps data longer than its own settings say, because of those of brokers %v", b.Expiry.HeldBy)
+}
+
+// heldRemedy follows the cases of heldSettings. Among brokers, it addresses the first setting that is known to differ.
+func heldRemedy(s subject) string {
+	if kept := s.broker.Expiry.KeptSettings; len(kept) > 0 {
+		return "Give it its configuration file again, or set an explicit value with `ringlog config set broker all " + kept[0] + "=VALUE`."
+	}
+	for _, setting := range s.DifferingSettings() {
+		if names := brokerNames(setting.Name); meta.DecidesRetention(names[0]) {
+			return "To end the difference in " + setting.Name + ", " + s.settingRemedy(names)
+		}
+	}
+	return ""
 }

@@ -36,6 +36,8 @@ type Broker struct {
 	ID int32 `json:"-"`
 	// Down is "fenced" or "unreachable" for a broker that is not up.
 	Down string `json:"-"`
+	// LastCopies counts, for a broker that is down, the partitions of which it may have the only complete copy.
+	LastCopies int `json:"-"`
 	// Partial says that the broker did not send this structure, so that a zero field may mean unknown.
 	Partial bool `json:"-"`
 	// PartitionCount is that of the whole cluster.

@@ -8,6 +8,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,6 +62,8 @@ type Rule struct {
 	// summary follows the subject for a disk, and is a format for the count and the total for partitions.
 	// remedy may have {topics}, or {topic} for the first of them. doc is a section of a page in docs.
 	summary, remedy, doc string
+	// remedyFor replaces remedy where the facts allow a better one, and otherwise returns "".
+	remedyFor func(subject) string
 	// fixes is for the problems that bring none of their own.
 	fixes func(subject) []fix
 
@@ -90,6 +93,9 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 		}
 		if about.Facts = f; r.fixes != nil {
 			p.Fixes = r.fixes(about)
+		}
+		if r.remedyFor != nil {
+			p.Remedy = cmp.Or(r.remedyFor(about), p.Remedy)
 		}
 		found = append(found, p)
 		return &found[len(found)-1]

@@ -160,7 +160,11 @@ var Rules = []Rule{
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.CompactionBehind > 0, "compacts %d log(s) more slowly than they grow", b.CompactionBehind)
 		},
-		remedy: "Raise log.cleaner.io.max.bytes.per.second, or log.cleaner.dedupe.buffer.size for many keys, with `ringlog config set broker all NAME=VALUE`, or spread the compacted partitions over more disks or brokers."},
+		remedyFor: func(s subject) string {
+			const rate, buffer = "log.cleaner.io.max.bytes.per.second", "log.cleaner.dedupe.buffer.size"
+			return "Raise " + rate + ", or " + buffer + " for many keys, with `ringlog config set broker " + s.broker.levelOf(rate, buffer) +
+				" NAME=VALUE`, or spread the compacted partitions over more disks or brokers."
+		}},
 	limitNearRule, lagUnmonitoredRule,
 	{Kind: "connections-waiting", Severity: Warning, doc: "operating/troubleshooting.md#resources-and-settings",
 		broker: func(_ *Facts, b *Broker) string {

@@ -61,3 +61,11 @@ func (f *Facts) settingRemedy(names []string) string {
 	}
 	return fmt.Sprintf("set one value in every broker's file, and restart those that change; `ringlog config get broker ID %s` shows a broker's value.", names[0])
 }
+
+// levelOf returns the operand of `config set broker` at which a change of some settings takes effect on the broker.
+func (b *Broker) levelOf(names ...string) string {
+	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(b.Overrides, name) }) {
+		return fmt.Sprint(b.ID)
+	}
+	return "all"
+}
