@@ -92,6 +92,7 @@ func TestMirrorCopiesDeadJobsAndRinglogsDefaults(t *testing.T) {
 	west.AwaitEnd(jobs, 2)
 	west.Mirror("promote")
 	expectNotes(west, []string{west.Command("config list group mailer")}, "earliest", "read_committed", "1000")
+	expectNotes(west, []string{west.Command("queue describe mailer")}, "in effect: start at earliest, read committed records, back off from 1s")
 	west.Command("queue redrive mailer --execute")
 	if got := west.Work(2, nil); got != "0/0 0/1" {
 		t.Errorf("after a re-drive, the worker got %s", got)

@@ -42,6 +42,7 @@ func (s site) testDefaultsOfTheCommand(t *testing.T) {
 
 	q.run("config set group NAME-set share.isolation.level=read_uncommitted")
 	q.wantLines("consume NAME --queue NAME-set --until end", "a", "aborted", "b")
+	wantText(t, q.run("queue describe NAME-set"), "defaults: ringlog", "start at earliest, read uncommitted records, back off from 1s")
 }
 
 func (s site) testDefaultsOfKafkasClient(t *testing.T) {
@@ -53,7 +54,7 @@ func (s site) testDefaultsOfKafkasClient(t *testing.T) {
 	worker.Close()
 	s.produceAborted(q, "aborted")
 	q.wantLines(drain, "aborted")
-	wantText(t, q.run("queue describe NAME"), "defaults: kafka")
+	wantText(t, q.run("queue describe NAME"), "defaults: kafka", "in effect: start at latest, read uncommitted records, retry at once")
 	wantText(t, q.run("config get group NAME share.auto.offset.reset"), "latest")
 }
 

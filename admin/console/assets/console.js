@@ -30,8 +30,17 @@ async function load(address, poll) {
     page = new DOMParser().parseFromString(await response.text(), "text/html");
     if (!$(".side", page)) page = null;
   } catch { /* reported below */ }
-  $("#stale").hidden = page !== null;
+  showContact(page !== null);
   return page;
+}
+
+let lastContact = new Date();
+
+// Without contact, the style sheet withdraws every verdict that all is well.
+function showContact(responded) {
+  if (responded) lastContact = new Date();
+  $("#stale time").textContent = lastContact.toISOString().slice(0, 19).replace("T", " ") + " UTC";
+  $("#stale").hidden = responded;
 }
 
 // morph makes a node equal to another, and keeps focus, selection, scroll positions, open sections and what is being typed.
