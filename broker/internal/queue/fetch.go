@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -31,8 +32,10 @@ type Request struct {
 	// BatchSize is the preferred number of records in a share.Acquired; 0 is no limit.
 	BatchSize int
 	Exact     bool
-	// Wait is how long the fetch waits for its first record.
+	// Wait is how long the fetch waits for its first record. A fetch that does not wait passes those that do.
 	Wait time.Duration
+	// Watch makes the fetch lock nothing, and end with Records.Offered when it could.
+	Watch bool
 	// BlocksAcks says that the client sends no acknowledgement until the fetch returns, as in a Kafka share session.
 	// The fetch then ends early if records wait for one.
 	BlocksAcks bool
@@ -48,6 +51,8 @@ type Records struct {
 	Bytes int
 	// Reauthorize says that the fetch ended because of Request.AuthorizedIndex.
 	Reauthorize bool
+	// Offered says that a watch has found records. The session's next fetch takes them, or leaves them to others.
+	Offered bool
 
 	heldBytes int64
 	chunks    []*shareChunk
@@ -87,13 +92,16 @@ type shareFetch struct {
 	full     bool
 	woken    chan struct{}
 	visits   []shareVisit
+	// watches is Request.Watch, and passes says that the fetch does not wait for its turn.
+	watches, passes bool
+	// offeredBy is the partition that has ended the watch.
+	offeredBy atomic.Pointer[sharePartition]
 
 	authorizedIndex uint64
 	// firstPart saves an allocation for result.Parts.
 	firstPart [1]Part
 
-	// The last pass found these logs read to their ends, a load or barrier in progress, and a read to repeat.
-	watched         []engine.ReadPart
+	// The last pass found a load or barrier in progress, and a read to repeat.
 	starting, again bool
 	// awaitsAck says that it found records which wait for an acknowledgement of this session.
 	awaitsAck bool
@@ -101,24 +109,36 @@ type shareFetch struct {
 
 // shareVisit is the state of a fetch in one partition.
 type shareVisit struct {
-	id   SharePartition
-	seat *shareSeat
-	// queued says that the fetch is in seat.partition.fetches.
-	queued bool
+	fetch *shareFetch
+	id    SharePartition
+	seat  *shareSeat
+	// joined says that the visit may be in a line, and resting that the partition will set due when it has news.
+	joined, resting bool
+	due             atomic.Bool
+
+	// These are guarded by seat.partition.mu.
+	line           *line
+	previous, next *shareVisit
+	// hasTurn says that the partition relies on this visit to take its records.
+	hasTurn bool
 }
 
-func (f *shareFetch) leave(v *shareVisit) {
-	if v.queued {
-		v.queued = false
-		v.seat.partition.leave(f)
+func (v *shareVisit) leave() {
+	if !v.joined {
+		return
 	}
+	v.joined, v.resting = false, false
+	p := v.seat.partition
+	p.mu.Lock()
+	defer p.unlock()
+	p.leave(v)
 }
 
 // leaveOthers keeps the workers of other partitions from waiting for a download in p. REQUIRES: no partition is locked.
 func (f *shareFetch) leaveOthers(p *sharePartition) {
 	for i := range f.visits {
-		if v := &f.visits[i]; v.queued && v.seat.partition != p {
-			f.leave(v)
+		if v := &f.visits[i]; v.joined && v.seat.partition != p {
+			v.leave()
 			f.again = true
 		}
 	}
@@ -127,31 +147,36 @@ func (f *shareFetch) leaveOthers(p *sharePartition) {
 // Fetch acquires records. It returns as soon as a partition has records or an error, or when q.Wait or ctx ends.
 func (s *Session) Fetch(ctx context.Context, q Request) *Records {
 	f := &shareFetch{session: s, service: s.group.shares, bytesMax: min(q.BytesMax, s.group.shares.Options.FetchBytesMax), woken: make(chan struct{}, 1),
-		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)}, authorizedIndex: q.AuthorizedIndex}
+		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)},
+		watches: q.Watch, passes: q.Wait <= 0, authorizedIndex: q.AuthorizedIndex}
 	if f.result.Parts = f.firstPart[:0]; q.RecordsMax <= 0 {
 		return &f.result
 	}
 	s.openFetch(&f.result)
+	if f.passes && !f.watches {
+		defer s.DeclineOffer() // once the records are taken, so that they wake nobody
+	} else {
+		s.DeclineOffer()
+	}
 	s.mu.Lock()
-	s.turn++
 	turn := s.turn
 	// This delays an acknowledgement by at most a quarter of its job's duration, with a logarithmic number of fetches.
 	ackWait := max(time.Since(s.delivered)/4, time.Millisecond)
 	s.mu.Unlock()
-	visits := make([]shareVisit, len(q.Partitions))
-	for i := range visits {
-		visits[i].id = q.Partitions[(turn+i)%len(visits)]
+	f.visits = make([]shareVisit, len(q.Partitions))
+	for i := range f.visits {
+		f.visits[i].fetch, f.visits[i].id = f, q.Partitions[(turn+i)%len(f.visits)]
 	}
-	f.visits = visits
-	defer func() {
-		for i := range visits {
-			f.leave(&visits[i])
-		}
-	}()
+	served := 0 // the number of visits up to the first that got records
 	for began := time.Now(); ctx.Err() == nil && !s.isClosed(); {
-		f.watched, f.starting, f.again, f.awaitsAck = nil, false, false, false
-		for i := 0; i < len(visits) && !f.full && f.request.Records > 0; i++ {
-			f.visit(ctx, &visits[i])
+		f.starting, f.again, f.awaitsAck = false, false, false
+		for i := 0; i < len(f.visits) && !f.full && f.request.Records > 0 && f.offeredBy.Load() == nil; i++ {
+			if v := &f.visits[i]; v.due.Swap(false) || !v.resting {
+				f.visit(ctx, v)
+			}
+			if served == 0 && f.request.Taken() > 0 {
+				served = i + 1
+			}
 		}
 		wait := q.Wait
 		if f.starting || f.again {
@@ -159,35 +184,34 @@ func (s *Session) Fetch(ctx context.Context, q Request) *Records {
 		} else if f.awaitsAck && q.BlocksAcks {
 			wait = min(wait, ackWait)
 		}
-		if wait -= time.Since(began); len(f.result.Parts) > 0 || f.result.Reauthorize || wait <= 0 {
+		if wait -= time.Since(began); len(f.result.Parts) > 0 || f.result.Reauthorize || f.offeredBy.Load() != nil || wait <= 0 {
 			break
 		}
 		f.wait(ctx, wait)
 	}
-	if f.request.Taken() > 0 {
+	for i := range f.visits {
+		f.visits[i].leave()
+	}
+	if served > 0 {
 		s.mu.Lock()
-		s.delivered = time.Now()
+		s.delivered, s.turn = time.Now(), (turn+served)%len(f.visits)
 		s.mu.Unlock()
+	}
+	if p := f.offeredBy.Load(); p != nil {
+		s.offeredBy.Store(p)
+		f.result.Offered = true
 	}
 	return &f.result
 }
 
 // wait returns when another pass may find records.
 func (f *shareFetch) wait(ctx context.Context, wait time.Duration) {
-	var appended chan struct{}
 	if f.again {
 		wait = min(wait, node.EmptyAnswerPause)
-	} else if len(f.watched) > 0 {
-		done := make(chan struct{})
-		read := &engine.Read{Parts: f.watched, BytesMax: 1, BytesMin: 1, Wait: wait, Aside: true, Done: func(*engine.Read) { close(done) }}
-		f.service.Engine.Read(read)
-		defer f.endWatch(read, done)
-		appended = done
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case <-appended:
 	case <-f.woken:
 	case <-timer.C:
 	case <-f.session.closed:
@@ -195,23 +219,9 @@ func (f *shareFetch) wait(ctx context.Context, wait time.Duration) {
 	}
 }
 
-func (f *shareFetch) endWatch(read *engine.Read, done <-chan struct{}) {
-	if !node.IsClosed(done) {
-		f.service.Engine.Cancel(read)
-		<-done
-	}
-	failed := false
-	for i := range read.Parts {
-		failed = failed || read.Parts[i].Err != nil
-	}
-	if read.Release(); failed {
-		time.Sleep(node.EmptyAnswerPause) // the next watch would fail at once, too
-	}
-}
-
 func (f *shareFetch) visit(ctx context.Context, v *shareVisit) {
 	part := Part{SharePartition: v.id}
-	if v.seat == nil {
+	if v.resting = false; v.seat == nil {
 		v.seat, part.Err = f.session.seat(v.id)
 	}
 	if part.Err == nil {
@@ -220,9 +230,8 @@ func (f *shareFetch) visit(ctx context.Context, v *shareVisit) {
 	switch {
 	case len(part.Acquired) > 0:
 		part.Err = nil // the next fetch meets it again
-		f.leave(v)
 	case part.Err == errShareReload:
-		f.leave(v)
+		v.leave()
 		v.seat, f.again = nil, true
 		return
 	case part.Err == nil:
@@ -231,7 +240,7 @@ func (f *shareFetch) visit(ctx context.Context, v *shareVisit) {
 	f.result.Parts = append(f.result.Parts, part)
 }
 
-// acquire fills part if the fetch is first in the partition's queue.
+// acquire fills part if it is the fetch's turn, and otherwise puts the visit in line.
 func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *Part) error {
 	p := v.seat.partition
 	ready := p.lock()
@@ -239,14 +248,13 @@ func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *Part) err
 	if p.ctx.Err() != nil {
 		return context.Cause(p.ctx)
 	}
-	if p.idleChecks = 0; !v.queued {
-		p.fetches, v.queued = append(p.fetches, f), true
-	}
+	p.idleChecks = 0
 	if ready && v.seat.barrier == 0 {
 		v.seat.barrier = p.state.Touch()
 	}
 	if !ready || !p.state.Committed(v.seat.barrier) {
-		f.starting = true
+		p.starting.join(v)
+		v.joined, f.starting = true, true
 		return nil
 	}
 	topic, log, err := f.service.ledPartition(p.id, p.leaderEpoch)
@@ -256,27 +264,44 @@ func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *Part) err
 	if err != nil {
 		return err
 	}
-	if p.first() == f {
-		err = f.scan(ctx, p, topic, log, part)
+	if f.watches {
+		p.watches.join(v)
+		v.joined, v.resting = true, true
+		p.wake()
+		return nil
+	}
+	if !f.passes {
+		p.fetches.join(v)
+		v.joined = true
+	}
+	drained := true
+	if f.passes || p.first() == v {
+		v.hasTurn = true
+		drained, err = f.scan(ctx, p, topic, log, part)
 		next, _ := p.state.Position()
 		p.cache.shrink(p.group.shares, next)
+	} else if v.hasTurn {
+		p.wake()
 	}
-	f.awaitsAck = f.awaitsAck || f.request.Taken() == 0 && p.state.AwaitsAck(f.session.holder, log.Frontiers().HighWatermark)
+	if f.passes || f.request.Taken() > 0 {
+		p.leave(v)
+		v.joined = false
+		return err
+	}
+	awaitsAck := p.state.AwaitsAck(f.session.holder, log.Frontiers().HighWatermark)
+	v.hasTurn, v.resting, f.awaitsAck = !drained, drained && !awaitsAck, f.awaitsAck || awaitsAck
 	return err
 }
 
-// scan goes through the batches that the state asks for, in offset order. REQUIRES: p is locked and ready. It is
-// unlocked during reads.
-func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.Topic, log *engine.Log, part *Part) error {
+// scan goes through the batches that the state asks for, in offset order, and reports whether it has left nothing
+// to take. REQUIRES: p is locked and ready. It is unlocked during reads.
+func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.Topic, log *engine.Log, part *Part) (drained bool, err error) {
 	out := shareAppender{fetch: f, part: part, lastBase: -1}
 	var ends engine.Frontiers
 	var end int64
 	refresh := func() {
-		if ends = log.Frontiers(); p.config.ReadCommitted {
-			end = ends.Stable
-		} else {
-			end = ends.HighWatermark
-		}
+		ends = log.Frontiers()
+		end = p.readableEnd(ends)
 		p.state.Trim(f.service.tiers.PossibleLogStart(topic, p.id.Partition, ends.Start))
 	}
 	refresh()
@@ -284,8 +309,11 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.To
 	for from, reads := p.scanStart(), 0; !f.session.isClosed() && ctx.Err() == nil; {
 		offset, ok := p.state.Want(from, end)
 		if !ok {
-			f.watch(p, log, end)
-			return nil
+			if f.request.Taken() == 0 && p.hasRecords(log, end) { // they became available behind the scan
+				f.again = true
+				return false, nil
+			}
+			return true, nil
 		}
 		c, i := p.cache.find(offset)
 		if guarded && c != nil {
@@ -295,14 +323,14 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.To
 			}
 			if f.result.Reauthorize || f.authorizedIndex != 0 && c.sourcesIndex > f.authorizedIndex {
 				f.result.Reauthorize = true
-				return nil
+				return false, nil
 			}
 		}
 		if c == nil {
 			// Locks must not wait for a download, or be lost to a source that the read records.
 			if reads++; reads > shareReadsMax || (offset < ends.Start || guarded) && f.request.Taken() > 0 {
 				f.again = true
-				return nil
+				return false, nil
 			}
 			if ok, err := f.fill(ctx, p, topic, offset, offset < ends.Start); !ok {
 				failed := err != nil || offset < ends.Start // a download that takes too long has no error
@@ -310,24 +338,24 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.To
 					p.skipTo, p.skipUntil = min(max(p.state.RunEnd(offset), ends.Start), next), time.Now().Add(shareUnreadablePause)
 				}
 				f.again = true
-				return err
+				return false, err
 			}
 			refresh()
 			continue
 		}
 		if !out.fits(c, i) {
 			f.full = true
-			return nil
+			return false, nil
 		}
 		taken := f.request.Taken()
 		if part.Acquired, ok = p.state.Acquire(offset, &c.batches[i], &f.request, part.Acquired); f.request.Taken() > taken {
 			out.add(c, i)
 		}
 		if from = c.batches[i].Last + 1; !ok {
-			return nil
+			return false, nil
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // scanStart returns the lowest offset that fetches look at. REQUIRES: p is locked.
@@ -338,29 +366,21 @@ func (p *sharePartition) scanStart() int64 {
 	return p.skipTo
 }
 
-// watch notes a log whose growth would give the fetch something to do. REQUIRES: p is locked and ready.
-func (f *shareFetch) watch(p *sharePartition, log *engine.Log, end int64) {
-	if f.request.Taken() > 0 {
-		return
-	}
-	offset, ok := p.state.Want(p.scanStart(), math.MaxInt64)
-	if ok && offset < end {
-		f.again = true // it became available behind the scan
-	} else if ok {
-		part := engine.ReadPart{Log: log, Offset: end, BytesMax: 1, Bound: engine.BoundCommitted}
-		if p.config.ReadCommitted {
-			part.Bound = engine.BoundStable
-		}
-		f.watched = append(f.watched, part)
-	}
-}
-
-// fill reads a chunk into the cache. If it returns true, p is still ready. REQUIRES: p is locked and ready.
+// fill reads a chunk into the cache, or waits for the fetch that does. If it returns true, p is still ready.
+// REQUIRES: p is locked and ready.
 func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *node.Topic, offset int64, remote bool) (bool, error) {
 	s, slot, bytes := p.group.shares, cacheAhead, shareReadBytes
 	if next, _ := p.state.Position(); offset < next {
 		slot = cacheRetry
-	} else {
+	}
+	if reading := p.reading[slot]; reading != nil {
+		if p.unlock(); remote {
+			f.leaveOthers(p)
+		}
+		node.Receive(ctx, reading)
+		return p.lock(), nil
+	}
+	if slot == cacheAhead {
 		p.cache.put(s, cacheAhead, nil)
 	}
 	if slot == cacheRetry {
@@ -369,11 +389,15 @@ func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *node.To
 		bytes = min(p.sizes.readBytes(f.request.Records), max(f.bytesMax, 1))
 	}
 	config := p.config
+	p.reading[slot] = make(chan struct{})
 	if p.unlock(); remote {
 		f.leaveOthers(p)
 	}
 	c, err := p.service.readChunk(ctx, topic, p.id.Partition, offset, bytes, config)
-	if ready := p.lock(); c != nil && (!ready || p.config != config) {
+	ready := p.lock()
+	close(p.reading[slot])
+	p.reading[slot] = nil
+	if c != nil && (!ready || p.config != config) {
 		c.release()
 		return false, nil
 	}

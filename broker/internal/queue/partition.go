@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -41,9 +40,9 @@ type sharePartition struct {
 	config *meta.ShareGroupConfig // that state has
 	// defaults does not change after the load.
 	defaults meta.QueueDefaults
-	// fetches wait in order of arrival, and only the first one reads and acquires. A worker that frees locks therefore
-	// cannot take them again ahead of those that have no work.
-	fetches []*shareFetch
+	waiting
+	// reading has, for each slot of the cache, a channel that is closed when its read ends, or nil.
+	reading [len(shareCache{})]chan struct{}
 	cache   shareCache
 	sizes   shareSizes
 	// After a redelivery could not be read, scans begin at skipTo until skipUntil.
@@ -91,6 +90,7 @@ func (p *sharePartition) lock() (ready bool) {
 	if c := p.group.config(p.defaults); c != p.config {
 		p.config = c
 		p.cache.drop(p.group.shares)
+		p.cancelLogRead() // the isolation level may have changed
 		p.state.Configure(now, share.Settings{
 			LockMillis: c.LockMillis, DeliveryLimit: int16(c.DeliveryLimit), RecordLocks: c.RecordLocks,
 			BackoffMillis: c.BackoffMillis, BackoffMaxMillis: c.BackoffMaxMillis, DelayMillis: c.DelayMillis,
@@ -111,7 +111,11 @@ func (p *sharePartition) unlock() {
 		p.queued = true
 		p.group.enqueue(p)
 	}
-	if at := p.state.NextMillis(); p.timerMillis == 0 || at < p.timerMillis {
+	at := p.state.NextMillis()
+	if len(p.offers) > 0 {
+		at = min(at, p.offers[0].untilMillis)
+	}
+	if p.timerMillis == 0 || at < p.timerMillis {
 		now := p.service.Now()
 		p.timerMillis = min(at, now+shareCheckInterval.Milliseconds())
 		wait := time.Duration(max(p.timerMillis-now, 1)) * time.Millisecond
@@ -130,33 +134,12 @@ func (p *sharePartition) poke() {
 	p.unlock()
 }
 
-// wake tells the first waiting fetch that records may be available. REQUIRES: mu is held.
-func (p *sharePartition) wake() {
-	if f := p.first(); f != nil {
-		node.Signal(f.woken)
+// readableEnd returns where the log ends at the group's isolation level. REQUIRES: p is locked and ready.
+func (p *sharePartition) readableEnd(ends engine.Frontiers) int64 {
+	if p.config.ReadCommitted {
+		return ends.Stable
 	}
-}
-
-// first returns the fetch whose turn it is, or nil. REQUIRES: mu is held.
-func (p *sharePartition) first() *shareFetch {
-	for _, f := range p.fetches {
-		if p.state == nil || !p.state.Occupied(f.session.holder) {
-			return f
-		}
-	}
-	return nil
-}
-
-// leave removes a fetch from the queue.
-func (p *sharePartition) leave(f *shareFetch) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if at := slices.Index(p.fetches, f); at >= 0 {
-		first := p.first()
-		if p.fetches = slices.Delete(p.fetches, at, at+1); first == f || p.state != nil && p.state.Occupied(f.session.holder) {
-			p.wake()
-		}
-	}
+	return ends.HighWatermark
 }
 
 // advanced continues everything that waits for a load or a store. REQUIRES: lock has returned true.
@@ -165,11 +148,19 @@ func (p *sharePartition) advanced() {
 		close(p.progress)
 		p.progress = nil
 	}
+	p.starting.signal()
 	p.wake()
 	if !p.writingLetters && p.config.DeadLetterTopic != "" && len(p.state.Letters(1)) > 0 {
 		p.writingLetters = true
 		go p.writeLetters()
 	}
+}
+
+// settled reports whether the change with that sequence number is durable, or will not be confirmed.
+func (p *sharePartition) settled(sequence uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.ctx.Err() != nil || p.state.Committed(sequence)
 }
 
 // await waits until the state is loaded and the change with that sequence number is durable.
@@ -202,12 +193,13 @@ func (p *sharePartition) onTimer() {
 		return
 	}
 	p.timerMillis = 0
+	p.lapseOffers()
 	p.wake()
 	if time.Since(p.checked) < shareCheckInterval {
 		return
 	}
 	p.checked = time.Now()
-	if len(p.fetches) > 0 {
+	if p.awaited() || p.starting.head != nil {
 		p.idleChecks = 0
 	} else if p.idleChecks++; p.idleChecks > 1 {
 		p.cache.drop(p.group.shares)
@@ -243,7 +235,6 @@ func (p *sharePartition) endLocked(cause error) {
 	if p.timer != nil {
 		p.timer.Stop()
 	}
-	for _, f := range p.fetches {
-		node.Signal(f.woken)
-	}
+	p.cancelLogRead()
+	p.signalAll()
 }

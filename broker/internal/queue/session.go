@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -19,10 +21,12 @@ type Session struct {
 	group  *shareGroup
 	holder share.Holder
 	closed chan struct{}
+	// offeredBy is the partition that has ended the last watch, until the next fetch.
+	offeredBy atomic.Pointer[sharePartition]
 
 	mu    sync.Mutex
 	seats map[SharePartition]*shareSeat
-	// turn rotates the partition at which fetches begin.
+	// turn is the partition at which the next fetch begins: the one after that which was served last.
 	turn int
 	// delivered is when a fetch last acquired records.
 	delivered time.Time
@@ -54,7 +58,7 @@ func (s *Service) OpenSession(groupID string) (*Session, error) {
 	g.sessions++
 	s.sessions++
 	s.holders++
-	return &Session{group: g, holder: s.holders, closed: make(chan struct{}), seats: map[SharePartition]*shareSeat{}}, nil
+	return &Session{group: g, holder: s.holders, turn: int(s.holders % math.MaxInt32), closed: make(chan struct{}), seats: map[SharePartition]*shareSeat{}}, nil
 }
 
 func (s *Session) isClosed() bool { return node.IsClosed(s.closed) }
@@ -72,6 +76,7 @@ func (s *Session) Close() {
 	g.shares.sessions--
 	g.maybeRemove()
 	g.shares.mu.Unlock()
+	s.DeclineOffer()
 	s.releaseLocksAfterFetches()
 }
 
@@ -89,6 +94,13 @@ func (s *Session) releaseLocks() {
 			p.wake()
 		}
 		p.unlock()
+	}
+}
+
+// DeclineOffer lets other workers have the records that ended the session's last watch.
+func (s *Session) DeclineOffer() {
+	if p := s.offeredBy.Swap(nil); p != nil {
+		p.withdrawOffer(s.holder)
 	}
 }
 
@@ -156,6 +168,16 @@ func (s *Session) AwaitAcknowledged(ctx context.Context, parts []Acks) {
 	}
 }
 
+// Settled reports whether AwaitAcknowledged would return at once.
+func (s *Session) Settled(parts []Acks) bool {
+	for i := range parts {
+		if a := parts[i].pending; parts[i].Err == nil && a.sequence != 0 && !a.partition.settled(a.sequence) {
+			return false
+		}
+	}
+	return true
+}
+
 // pendingAck is an acknowledgement that may not be durable yet.
 type pendingAck struct {
 	partition *sharePartition
@@ -187,6 +209,9 @@ func (s *Session) acknowledge(id SharePartition, acks []share.Ack) (pending pend
 func (a pendingAck) await(ctx context.Context, deadline time.Time) error {
 	if a.sequence == 0 {
 		return nil
+	}
+	if a.partition.settled(a.sequence) {
+		return a.partition.await(context.Background(), a.sequence, nil)
 	}
 	timeout := time.NewTimer(time.Until(deadline))
 	defer timeout.Stop()
