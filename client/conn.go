@@ -19,8 +19,6 @@ const (
 	// inlineBytesMax is how much may be unanswered for a caller to write to the socket itself. Any socket
 	// buffer holds that much, so the write does not block.
 	inlineBytesMax = 8 << 10
-	// emptyAcquiredBytes is the size of the response to an Acquire that found no job.
-	emptyAcquiredBytes = 8
 )
 
 // responder receives a response on the connection's reader. body is valid only during the call.
@@ -248,7 +246,7 @@ func (c *conn) serve() (err error) {
 }
 
 func (c *conn) dispatch(f *frame) error {
-	if f.Kind == wire.KindRecords || f.Kind == wire.KindAcquire && f.Code == 0 && len(f.body) > emptyAcquiredBytes {
+	if f.Kind == wire.KindRecords || wire.HasDeliveries(f.Header, f.body) {
 		c.pool.counters.bytesConsumed.Add(int64(len(f.body)))
 	}
 	if f.Kind == wire.KindRecords || f.Kind == wire.KindChanged {

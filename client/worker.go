@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/group/share"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -45,7 +46,7 @@ type WorkerConfig struct {
 	OnError func(error)
 }
 
-// worker is one call of Work. A heartbeat loop maintains the assignment, one feed per leader locks jobs, and
+// worker is one call of Work. A heartbeat loop keeps it in its group, one feed per leader locks jobs, and
 // Concurrency goroutines run them.
 type worker struct {
 	client   *Client
@@ -55,7 +56,8 @@ type worker struct {
 	stop     context.CancelCauseFunc
 	handling context.Context // the parent of the handlers' contexts
 	tasks    chan *task
-	feeds    sync.WaitGroup
+	queued   atomic.Int64 // tasks that no handler has taken
+	feeding  sync.WaitGroup
 	settling sync.WaitGroup // tasks whose result is neither confirmed nor given up
 
 	overdueOnErrors atomic.Int64 // calls that the worker no longer waits for
@@ -64,10 +66,10 @@ type worker struct {
 	flushErr error // stays, because a later fsync does not repeat the failure
 
 	mu           sync.Mutex
-	assigned     []wire.Partition
-	routes       map[string][]wire.Partition // by leader address; a key stays once it has a feed
-	open         int                         // tasks whose handler has not returned
-	changed      chan struct{}               // closed and replaced when a feed may have something to do
+	topics       [][16]byte          // to which the coordinator has subscribed the worker
+	feeds        map[string]*jobFeed // by leader address; a feed stays when it has no partitions
+	leaders      int                 // the feeds that have partitions
+	budget       budget
 	failure      error
 	flushOverdue bool // no more jobs are locked until Flush returns
 }
@@ -88,7 +90,7 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 		}
 	}
 	connected, disconnect := context.WithCancelCause(c.ctx)
-	w := &worker{client: c, config: config, tasks: make(chan *task, config.Prefetch), routes: map[string][]wire.Partition{}, changed: make(chan struct{})}
+	w := &worker{client: c, config: config, tasks: make(chan *task, config.Concurrency+config.Prefetch), feeds: map[string]*jobFeed{}, budget: newBudget(&config)}
 	w.conns = newPool(connected, c, c.metadata.onPush)
 	defer w.conns.wait()
 	defer disconnect(ErrClosed)
@@ -124,9 +126,9 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 	})
 
 	handlers := w.startHandlers(handler)
-	w.feeds.Go(w.followLeaders)
+	w.feeding.Go(w.followLeaders)
 	leave := w.heartbeat()
-	w.feeds.Wait()
+	w.feeding.Wait()
 	close(w.tasks)
 	handlers.wait()
 	w.settling.Wait()
@@ -182,7 +184,7 @@ func (w *worker) report(err error) {
 // heartbeat keeps the worker in its group until it stops, and returns the function that leaves the group.
 func (w *worker) heartbeat() (leave func()) {
 	beats := newHeartbeats(&coordinator{client: w.client, conns: w.conns, group: w.config.Group})
-	request := wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: rand.Text()}, Topics: w.config.Topics}
+	request := wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: share.WorkerMemberPrefix + rand.Text()}, Topics: w.config.Topics}
 	heard := time.Now()
 	var leaderless stallTimer
 	var retries backoff
@@ -196,10 +198,8 @@ func (w *worker) heartbeat() (leave func()) {
 			retries = backoff{}
 			request.Member.Epoch, heard = response.Epoch, time.Now()
 			interval = min(max(time.Duration(response.IntervalMillis)*time.Millisecond, retryBackoff), heartbeatIntervalMax)
-			w.mu.Lock()
-			w.assigned = response.Partitions
-			w.mu.Unlock()
-			w.checkLeaders(w.route(), response.Partitions, &leaderless)
+			w.subscribe(response.Partitions)
+			w.checkLeaders(&leaderless)
 		case w.stopping.Err() != nil:
 		case errors.Is(err, ErrFenced):
 			request.Member.Epoch = joinEpoch
@@ -214,22 +214,29 @@ func (w *worker) heartbeat() (leave func()) {
 	return func() { beats.warnOfFailedLeave(beats.leave(w.conns.ctx, wire.KindQueueHeartbeat, &request)) }
 }
 
-// checkLeaders reports an assigned partition that stays without a leader, and so without a feed.
-func (w *worker) checkLeaders(view *snapshot, assigned []wire.Partition, stall *stallTimer) {
+// subscribe takes only the topics from an assignment, because a coordinator up to 0.9.0 divides their partitions.
+func (w *worker) subscribe(assigned []wire.Partition) {
+	var topics [][16]byte
 	for _, p := range assigned {
-		if t := view.topicByID(p.Topic); t != nil && view.leader(p) == "" {
-			if stall.failed(time.Now(), w.client.config.RetryTimeout) {
-				w.report(&PartitionError{TopicPartition{t.Name, p.Number}, errNoAddress})
-			}
-			return
-		}
+		topics = append(topics, p.Topic)
 	}
-	*stall = stallTimer{}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.topics = slices.Clone(slices.Compact(topics))
+}
+
+// checkLeaders reports a partition that stays without a leader, and so without a feed.
+func (w *worker) checkLeaders(stall *stallTimer) {
+	if _, leaderless := w.route(); leaderless == nil {
+		*stall = stallTimer{}
+	} else if stall.failed(time.Now(), w.client.config.RetryTimeout) {
+		w.report(&PartitionError{*leaderless, errNoAddress})
+	}
 }
 
 func (w *worker) followLeaders() {
 	for {
-		view := w.route()
+		view, _ := w.route()
 		w.client.warnOfMissingTopics(view, w.config.Group, w.config.Topics)
 		select {
 		case <-view.replaced:
@@ -239,31 +246,45 @@ func (w *worker) followLeaders() {
 	}
 }
 
-// route sorts the assigned partitions by leader, starts missing feeds and returns the metadata that it used.
-func (w *worker) route() *snapshot {
+// route sorts the partitions by leader and starts missing feeds. It returns the metadata that it used, and a partition
+// without a leader, if there is one.
+func (w *worker) route() (view *snapshot, leaderless *TopicPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	view := w.client.metadata.current.Load()
-	for address := range w.routes {
-		w.routes[address] = nil
-	}
-	for _, p := range w.assigned {
-		address := view.leader(p)
-		if address == "" {
+	view = w.client.metadata.current.Load()
+	routes := map[string][]wire.Partition{}
+	for _, id := range w.topics {
+		topic := view.topicByID(id)
+		if topic == nil {
 			w.client.metadata.invalidate()
 			continue
 		}
-		if _, fed := w.routes[address]; !fed {
-			w.feeds.Go(func() { w.feed(address) })
+		for number, leader := range topic.Leaders {
+			if address := view.brokers[leader]; address != "" {
+				routes[address] = append(routes[address], wire.Partition{Topic: id, Number: int32(number)})
+			} else if leaderless == nil {
+				leaderless = &TopicPartition{topic.Name, int32(number)}
+				w.client.metadata.invalidate()
+			}
 		}
-		w.routes[address] = append(w.routes[address], p)
 	}
+	for address := range routes {
+		if w.feeds[address] == nil {
+			w.feeds[address] = &jobFeed{worker: w, address: address, changed: newSignal()}
+			w.feeding.Go(w.feeds[address].run)
+		}
+	}
+	for address, f := range w.feeds {
+		f.partitions = routes[address]
+	}
+	w.leaders = len(routes)
 	w.wakeFeeds()
-	return view
+	return view, leaderless
 }
 
 // wakeFeeds REQUIRES: w.mu.
 func (w *worker) wakeFeeds() {
-	close(w.changed)
-	w.changed = make(chan struct{})
+	for _, f := range w.feeds {
+		f.changed.notify()
+	}
 }

@@ -16,8 +16,8 @@ func offlineWorker(t *testing.T, config WorkerConfig) (w *worker, disconnect con
 	c := &Client{config: Config{BrokerTimeout: time.Second}}
 	c.log.out = slog.New(slog.DiscardHandler)
 	config.Concurrency = 1
-	w = &worker{client: c, config: config, conns: new(pool), flushing: newWaitLock(), changed: make(chan struct{})}
-	w.routes = map[string][]wire.Partition{"broker": {{}}}
+	w = &worker{client: c, config: config, conns: new(pool), flushing: newWaitLock(), budget: newBudget(&config), leaders: 2}
+	w.feeds = map[string]*jobFeed{"broker": {worker: w, partitions: []wire.Partition{{}}}}
 	w.conns.ctx, disconnect = context.WithCancel(t.Context())
 	w.stopping, w.stop = context.WithCancelCause(t.Context())
 	w.handling = t.Context()
@@ -31,14 +31,14 @@ func TestWorkerLocksNoJobsWhileFlushHangs(t *testing.T) {
 		w, disconnect := offlineWorker(t, WorkerConfig{Flush: func() error { return <-resume }, OnError: func(err error) { reported <- err }})
 		hang := func() {
 			go func() { flushed <- w.flush(time.Second) }()
-			if err := <-reported; !errors.Is(err, ErrTimeout) || w.demand("broker").jobs != 0 {
-				t.Fatalf("reported %v, and wants %d jobs", err, w.demand("broker").jobs)
+			if err := <-reported; !errors.Is(err, ErrTimeout) || w.feeds["broker"].plan().jobs != 0 {
+				t.Fatalf("reported %v, and wants %d jobs", err, w.feeds["broker"].plan().jobs)
 			}
 		}
 		hang()
 		resume <- nil
-		if err := <-flushed; err != nil || w.demand("broker").jobs != 1 {
-			t.Fatalf("a slow Flush gave %v, and the worker wants %d jobs", err, w.demand("broker").jobs)
+		if err := <-flushed; err != nil || w.feeds["broker"].plan().jobs != 1 {
+			t.Fatalf("a slow Flush gave %v, and the worker wants %d jobs", err, w.feeds["broker"].plan().jobs)
 		}
 		hang()
 		disconnect()

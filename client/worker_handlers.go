@@ -61,6 +61,7 @@ func (p *handlerPool) abandonAll() {
 // serve runs tasks until there are no more, or until it has lost its slot.
 func (p *handlerPool) serve(slot *atomic.Pointer[task]) {
 	for t := range p.worker.tasks {
+		p.worker.noteTaken()
 		if t.mustNotBegin() {
 			p.finish(t, errNotBegun)
 		} else if !p.run(slot, t) {
@@ -112,6 +113,20 @@ func (p *handlerPool) finish(t *task, result error) {
 	w := p.worker
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.open--
-	w.wakeFeeds()
+	w.budget.open--
+	if !w.handlersAreBehind() && w.budget.wanted() > 0 {
+		w.wakeFeeds()
+	}
+}
+
+// noteTaken wakes the feeds when the handlers have caught up.
+func (w *worker) noteTaken() {
+	if w.queued.Add(-1) != int64(w.budget.refill) {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.leaders > 1 || w.budget.wanted() > 0 {
+		w.wakeFeeds()
+	}
 }

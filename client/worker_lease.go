@@ -35,27 +35,31 @@ type lease struct {
 	conn       *conn
 	hasResults signal
 	lockChange signal
+	// old says that the broker does not know wire.Exchange. Only the feed uses it.
+	old        bool
 	postponing postponeSupport
 
 	mu       sync.Mutex
 	held     map[recordID]*task // nil once the connection has failed
 	finished []*task
+	carrier  carrier
 	lock     time.Duration
 }
 
 func newLease(w *worker, c *conn) *lease {
 	l := &lease{worker: w, conn: c, hasResults: newSignal(), lockChange: newSignal(), held: map[recordID]*task{}, lock: time.Minute}
+	l.carrier = newCarrier(l.hasResults)
 	w.conns.running.Go(l.sendResults)
 	w.conns.running.Go(l.renewLocks)
 	return l
 }
 
-// hold returns a task for each job. Every task must be finished.
-func (l *lease) hold(p wire.Partition, jobs []Job, lock time.Duration) (tasks []*task) {
+// hold appends a task for each job. Every task must be finished.
+func (l *lease) hold(tasks []*task, p wire.Partition, jobs []Job, lock time.Duration) []*task {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.held == nil {
-		return nil
+	if l.held == nil || len(jobs) == 0 {
+		return tasks
 	}
 	if l.lock != lock {
 		l.lock = lock
@@ -70,7 +74,7 @@ func (l *lease) hold(p wire.Partition, jobs []Job, lock time.Duration) (tasks []
 		}
 		l.held[t.id], tasks = t, append(tasks, t)
 	}
-	l.worker.settling.Add(len(tasks))
+	l.worker.settling.Add(len(jobs))
 	return tasks
 }
 
@@ -83,8 +87,9 @@ func (t *task) finish(result error) {
 	held := l.held[t.id] == t
 	if held {
 		delete(l.held, t.id)
-		l.finished = append(l.finished, t)
-		l.hasResults.notify()
+		if !l.carrier.keep(t) {
+			l.sendSingly([]*task{t})
+		}
 	}
 	l.mu.Unlock()
 	if !held {
@@ -108,12 +113,15 @@ func (l *lease) sendResults() {
 	for closed := false; !closed; {
 		select {
 		case <-l.hasResults:
+		case <-l.carrier.confirmDue.C:
+			l.requestConfirmations()
+			continue
 		case <-l.conn.ctx.Done():
 			closed = true
 			l.loseAll()
 		}
 		l.mu.Lock()
-		finished := l.finished
+		finished := append(l.finished, l.carrier.takeAccepted()...)
 		l.finished = nil
 		l.mu.Unlock()
 		if len(finished) == 0 {
@@ -137,6 +145,8 @@ func (l *lease) loseAll() {
 		t.cancel(ErrLockLost)
 	}
 	l.held = nil
+	l.sendSingly(l.carrier.takeAccepted())
+	l.abandonTickets()
 }
 
 func (l *lease) renewLocks() {

@@ -28,7 +28,7 @@ type shareGroup struct {
 	machine *Machine
 	group   *group
 
-	// epoch rises with every change of the members or of their topics; topicsHash is of the latter.
+	// epoch rises with every change of the members, or of their topics and leaders; topicsHash is of the latter.
 	epoch      int32
 	topicsHash int64
 	// imageIndex is that of the image from which topicsHash was computed, or 0.
@@ -63,6 +63,8 @@ type shareMember struct {
 	// after a load they are 0 and every epoch since joinedEpoch is accepted.
 	epoch, previous int32
 	session         timer
+	// allPartitions is that of its last heartbeat, and is not stored.
+	allPartitions bool
 }
 
 func (member *shareMember) bytes() int {
@@ -128,7 +130,7 @@ func (g *shareGroup) remove(c call, member *shareMember) {
 	g.refresh(c, true)
 }
 
-// refresh raises the epoch if the members have changed, or their topics.
+// refresh raises the epoch if the members have changed, their topics, or the leaders of those.
 func (g *shareGroup) refresh(c call, membersChanged bool) {
 	image, hash := g.machine.image, g.topicsHash
 	if g.imageIndex != image.Index || membersChanged {
@@ -136,6 +138,7 @@ func (g *shareGroup) refresh(c call, membersChanged bool) {
 		for _, name := range g.topics() {
 			if topic, ok := image.Topic(name); ok {
 				h.Write(binary.BigEndian.AppendUint32(slices.Clone(topic.ID[:]), uint32(len(topic.Partitions))))
+				hashLeaders(h, topic)
 			}
 		}
 		g.imageIndex, hash = image.Index, int64(h.Sum64())
@@ -169,25 +172,6 @@ func (g *shareGroup) subscriptions() map[string][]*shareMember {
 }
 
 func (g *shareGroup) topics() []string { return slices.Sorted(maps.Keys(g.subscriptions())) }
-
-// assignment divides each topic into equal intervals, one per subscriber, and returns the partitions that overlap
-// the member's. Every partition then has the same share of the workers, and a change moves few of them.
-func (g *shareGroup) assignment(member *shareMember) (named []NamedPartitions) {
-	for _, name := range member.names {
-		topic, ok := g.machine.image.Topic(name)
-		if !ok {
-			continue
-		}
-		subscribers, count := g.dividers(member, name), len(topic.Partitions)
-		rank, _ := slices.BinarySearchFunc(subscribers, member, compareShareMembers)
-		own := NamedPartitions{Topic: name, ID: topic.ID}
-		for p := rank * count / len(subscribers); p*len(subscribers) < (rank+1)*count; p++ {
-			own.Partitions = append(own.Partitions, int32(p))
-		}
-		named = append(named, own)
-	}
-	return named
-}
 
 func unnamed(named []NamedPartitions) assign.Partitions {
 	set := make([]assign.TopicPartitions, len(named))

@@ -23,6 +23,8 @@ type ShareHeartbeat struct {
 	ClientID, ClientHost string
 	// RinglogWorker says that the member is a native, HTTP or command-line worker.
 	RinglogWorker bool
+	// AllPartitions says that the member fetches from one broker at a time, and so can have all partitions of its topics.
+	AllPartitions bool
 }
 
 // ShareHeartbeatAnswer answers a ShareHeartbeat.
@@ -111,7 +113,7 @@ func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnsw
 		c.store(shareMemberKey(r.GroupID, member.id), member.encode())
 	}
 	g.refresh(c, subscriptionChanged)
-	member.epoch, member.previous = g.epoch, r.Epoch
+	member.epoch, member.previous, member.allPartitions = g.epoch, r.Epoch, r.AllPartitions
 	m.timers.arm(&member.session, c.nowMillis+g.sessionTimeoutMillis())
 	answer := &ShareHeartbeatAnswer{MemberID: member.id, Epoch: g.epoch, HeartbeatIntervalMillis: int32(g.heartbeatIntervalMillis())}
 	if answer.HasAssignment = mustTell || r.Epoch != g.epoch; answer.HasAssignment {

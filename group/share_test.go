@@ -40,8 +40,37 @@ func wantError(t *testing.T, what string, got, want error) {
 	}
 }
 
+// leadJobs gives the partitions of "jobs" these leaders.
+func (r *offsetsRig) leadJobs(leaders ...int32) {
+	topic, _ := r.image.Topic("jobs")
+	for p, leader := range leaders {
+		topic.Partitions[p].Leader = leader
+	}
+	r.image.Index++
+}
+
+func TestShareMembersGetAllPartitionsOfTheirLeaders(t *testing.T) {
+	r := newShareRig(t)
+	r.leadJobs(1, 2, 3, 1)
+	want := func(got *ShareHeartbeatAnswer, partitions ...int32) *ShareHeartbeatAnswer {
+		t.Helper()
+		if !got.HasAssignment || !slices.Equal(got.Assignment[0].Partitions, partitions) {
+			t.Fatalf("got %+v, want the partitions %v", got, partitions)
+		}
+		return got
+	}
+	a := r.heartbeat("a", JoinEpoch, "jobs")
+	want(r.heartbeat(share.WorkerMemberPrefix+"n", JoinEpoch, "jobs"), 0, 1, 2, 3)
+	a = want(r.heartbeat("a", a.Epoch), 0, 1, 2, 3) // a native worker takes none away
+	want(r.ask(&ShareHeartbeat{GroupID: "workers", MemberID: "b", Names: []string{"jobs"}, AllPartitions: true}).(*ShareHeartbeatAnswer), 0, 1, 2, 3)
+	a = want(r.heartbeat("a", a.Epoch), 0, 1, 3)
+	r.leadJobs(1, 2, 2, 3)
+	want(r.heartbeat("a", a.Epoch), 0, 1, 2)
+}
+
 func TestShareAssignmentIsEven(t *testing.T) {
 	r := newShareRig(t)
+	r.leadJobs(1, 2, 3, 4)
 	for count := 1; count <= 50; count++ {
 		if joined := r.heartbeat(fmt.Sprint("m", count), JoinEpoch, "jobs"); joined.Err != nil || len(joined.Assignment) != 1 {
 			t.Fatalf("member %d: %+v", count, joined)
@@ -61,6 +90,7 @@ func TestShareAssignmentIsEven(t *testing.T) {
 
 func TestShareMembersOutliveTheirCoordinatorButNotTheirSession(t *testing.T) {
 	r := newShareRig(t)
+	r.leadJobs(1, 2, 3, 4)
 	a := r.heartbeat("a", JoinEpoch, "jobs")
 	if again := r.heartbeat("a", a.Epoch); again.Err != nil || again.HasAssignment {
 		t.Fatalf("nothing has changed: %+v", again)

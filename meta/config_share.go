@@ -84,9 +84,9 @@ func shareBrokerConfigs() []*ConfigKey {
 	keys := []*ConfigKey{
 		{Name: "ringlog.queue.losses.checked.at.ms", Type: ConfigLong, Default: "0", check: atLeast(0), Dynamic: true, feature: FeatureQueueStarts,
 			Documentation: "When you last saw that no queue is missing, in Unix milliseconds. After a later loss of group state, new queues start at the log start."},
-		{Name: "group.share.max.size", Type: ConfigInt, Default: "200", check: between(1, 1000),
+		{Name: "group.share.max.size", Type: ConfigInt, Default: "1000", check: between(1, 10_000),
 			Documentation: "Maximum members of a share group."},
-		{Name: "group.share.max.share.sessions", Type: ConfigInt, Default: "2000", check: atLeast(1),
+		{Name: "group.share.max.share.sessions", Type: ConfigInt, Default: "10000", check: atLeast(1),
 			Documentation: "Maximum share sessions on this broker. A worker has one on each broker that it fetches from."},
 		{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: ConfigBoolean, Default: "false", Dynamic: true,
 			Documentation: "Whether a missing dead-letter topic is created when it is needed."},

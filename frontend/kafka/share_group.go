@@ -22,10 +22,11 @@ const commandLineSoftware = "ringlog"
 
 func shareGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ShareGroupHeartbeatRequest, answer *kmsg.ShareGroupHeartbeatResponse) {
 	client := c.session.software.Load()
+	isCommand := client != nil && client.name == commandLineSoftware
 	beat, err := c.session.protocol.broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
 		GroupID: asked.GroupID, MemberID: asked.MemberID, Epoch: asked.MemberEpoch, RackID: asked.RackID, Names: asked.SubscribedTopicNames,
 		ClientID: c.clientID, ClientHost: clientHost(c.session.conn.RemoteAddr()),
-		RinglogWorker: client != nil && client.name == commandLineSoftware,
+		RinglogWorker: isCommand, AllPartitions: isCommand,
 	})
 	if err != nil {
 		answer.ErrorCode, answer.ErrorMessage = c.answerTo(err)

@@ -38,6 +38,7 @@ var handlers = map[wire.Kind]handler{
 	wire.KindHeartbeat:       handle((*call).heartbeat),
 	wire.KindQueueHeartbeat:  handle((*call).queueHeartbeat),
 	wire.KindAcquire:         handle((*call).acquire),
+	wire.KindExchange:        handle((*call).exchange),
 	wire.KindAcknowledge:     handle((*call).acknowledge),
 	wire.KindCommit:          handle((*call).commit),
 	wire.KindCommitted:       handle((*call).committed),

@@ -28,6 +28,8 @@ func (c *call) authorize(request wire.Message) error {
 		return s.CheckSubscription(q.Member.Group, q.Topics)
 	case *wire.Acquire: // the handler checks each topic
 		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
+	case *wire.Exchange: // likewise
+		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
 	case *wire.Acknowledge: // likewise
 		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
 	case *wire.InitProducer:

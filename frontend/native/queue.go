@@ -20,6 +20,8 @@ const acquireWaitMax = 20 * time.Second
 
 // queueLocks is a connection's share session, which holds its record locks.
 type queueLocks struct {
+	unconfirmed unconfirmed
+
 	mu        sync.Mutex
 	group     string
 	session   *broker.ShareSession // nil until the first Acquire
@@ -109,36 +111,50 @@ func (c *call) queueHeartbeat(ctx context.Context, request *wire.QueueHeartbeat)
 }
 
 func (c *call) acquire(ctx context.Context, request *wire.Acquire) (wire.Message, error) {
-	if request.WaitMillis < 0 || request.RecordsMax < 1 && len(request.Partitions) > 0 {
-		return nil, fmt.Errorf("%w: Acquire needs a positive record limit and no negative wait", wire.CodeInvalidRequest)
-	}
-	session, err := c.queue.open(c.broker, request.Group)
+	session, err := c.sessionFor(request)
 	if err != nil {
 		return nil, err
 	}
+	response := new(wire.Acquired)
+	c.fetchJobs(ctx, session, request, false, response)
+	return response, nil
+}
+
+// sessionFor checks a request, and returns the connection's share session.
+func (c *call) sessionFor(request *wire.Acquire) (*broker.ShareSession, error) {
+	if request.WaitMillis < 0 || request.RecordsMax < 1 && len(request.Partitions) > 0 {
+		return nil, fmt.Errorf("%w: Acquire needs a positive record limit and no negative wait", wire.CodeInvalidRequest)
+	}
+	return c.queue.open(c.broker, request.Group)
+}
+
+// fetchJobs fills response. With watch it locks nothing, and reports whether it could.
+func (c *call) fetchJobs(ctx context.Context, session *broker.ShareSession, request *wire.Acquire, watch bool, response *wire.Acquired) (offered bool) {
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	pause := c.queue.supersede(interrupt)
-	response := &wire.Acquired{LockMillis: session.LockMillis()}
+	response.LockMillis = session.LockMillis()
 	fetch := broker.ShareFetch{
-		RecordsMax: int(request.RecordsMax), BytesMax: c.security.FetchBytesMax(c.clientID, pushBytesMax), Exact: true,
+		RecordsMax: int(request.RecordsMax), BytesMax: c.security.FetchBytesMax(c.clientID, pushBytesMax), Exact: true, Watch: watch,
 		Wait: min(time.Duration(request.WaitMillis)*time.Millisecond, acquireWaitMax), AuthorizedIndex: c.broker.Image().Index,
 	}
 	if fetch.Partitions = c.readable(request.Partitions, response); len(fetch.Partitions) == 0 {
-		return response, nil
+		session.DeclineOffer()
+		return false
 	}
 	c.protocol.options.Memory.Give(&c.holding) // others must not wait for an idle worker
 	deposit := 0
-	if pause <= 0 {
+	if pause <= 0 && !watch {
 		deposit, pause = c.security.ReserveFetch(c.clientID, fetch.BytesMax)
 		c.throttleAcquire(pause)
 	}
 	if pause > 0 {
+		session.DeclineOffer()
 		select {
 		case <-time.After(min(pause, fetch.Wait)):
 		case <-ctx.Done():
 		}
-		return response, nil
+		return false
 	}
 	records := session.Fetch(ctx, fetch)
 	defer records.Release()
@@ -148,8 +164,10 @@ func (c *call) acquire(ctx context.Context, request *wire.Acquire) (wire.Message
 	for i := range records.Parts {
 		response.Deliveries = append(response.Deliveries, c.delivery(request.Group, records, &records.Parts[i]))
 	}
-	c.throttleAcquire(c.security.SettleFetch(c.clientID, deposit, records.Bytes))
-	return response, nil
+	if !watch {
+		c.throttleAcquire(c.security.SettleFetch(c.clientID, deposit, records.Bytes))
+	}
+	return records.Offered
 }
 
 func (c *call) throttleAcquire(pause time.Duration) {
@@ -208,9 +226,5 @@ func (c *call) acknowledge(ctx context.Context, request *wire.Acknowledge) (wire
 		}
 	}
 	session.Acknowledge(ctx, parts)
-	response := &wire.Acknowledged{Codes: make([]wire.Code, len(parts))}
-	for i := range parts {
-		response.Codes[i] = codeOf(parts[i].Err)
-	}
-	return response, nil
+	return &wire.Acknowledged{Codes: ackCodes(parts)}, nil
 }

@@ -25,6 +25,8 @@ var vectors = []Message{
 	&QueueHeartbeat{member, []string{"t"}}, &Acquire{"g", 8, 5000, []Partition{partition}},
 	&Acquired{30000, []Delivery{{partition, "t", 0, []Locked{{42, 43, 1}}, []byte{0xba, 0x7c}}}},
 	&Acknowledge{"g", []Ack{{partition, 42, Release, 1000, "no"}}}, &Acknowledged{[]Code{0, CodeLockLost}},
+	&Exchange{Acquire{"g", 8, 0, []Partition{}}, ModeWatch, 7, []Accepts{{partition, []Range{{42, 43}}}}},
+	&Exchanged{Acquired{30000, []Delivery{}}, 1, []Confirmation{{7, []Code{0}}}},
 	&FindCoordinator{0, "g"}, &Heartbeat{member, 1000, []string{"t"}, []Partition{partition}},
 	&Assignment{3, 5000, []Partition{partition}}, &GroupOffsets{member, positions},
 	&TxnCommit{Transaction{"x", Producer{5, 1}}, GroupOffsets{member, []Position{}}}, &EndTxn{Transaction{"x", Producer{5, 1}}, 1},

@@ -211,6 +211,7 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindQueueHeartbeat, &wire.QueueHeartbeat{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
 		{wire.KindAcquire, &wire.Acquire{RecordsMax: 1}, rights{group: meta.OpRead, topic: meta.OpRead}, 10},
 		{wire.KindAcknowledge, &wire.Acknowledge{}, rights{group: meta.OpRead, topic: meta.OpRead}, 2},
+		{wire.KindExchange, &wire.Exchange{Acquire: wire.Acquire{RecordsMax: 1}}, rights{group: meta.OpRead, topic: meta.OpRead}, 25},
 		{wire.KindCommit, &wire.GroupOffsets{}, rights{group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindEndTxn, &wire.EndTxn{}, rights{txn: meta.OpWrite}, 0},
 		{wire.KindTxnCommit, &wire.TxnCommit{}, rights{txn: meta.OpWrite, group: meta.OpRead, topic: meta.OpRead}, 0},

@@ -27,7 +27,7 @@ var produceKinds = []wire.Kind{wire.KindProduce, wire.KindProduceMany}
 var tamperedKinds = [][]wire.Kind{
 	produceKinds, produceKinds, {wire.KindEndTxn}, {wire.KindTxnCommit}, {wire.KindInitProducer},
 	{wire.KindCommitV2}, {wire.KindCommittedV2}, {wire.KindHeartbeat, wire.KindHeartbeatV2, wire.KindQueueHeartbeat}, {wire.KindFindCoordinator},
-	{wire.KindMetadata}, {wire.KindListOffsets}, {wire.KindEpochEnd}, {wire.KindAcquire}, {wire.KindAcknowledge},
+	{wire.KindMetadata}, {wire.KindListOffsets}, {wire.KindEpochEnd}, {wire.KindAcquire, wire.KindExchange}, {wire.KindAcknowledge},
 }
 
 type tampering struct {

@@ -45,7 +45,7 @@ func clientCloseEndsCalls(f *fixture) {
 			return f.Work(f.ctx, client.WorkerConfig{Group: f.name + "-queue", Topics: []string{f.name}}, func(context.Context, client.Job) error { return nil })
 		}),
 	}
-	f.await("the calls", func() bool { return held.Load() > 0 && f.requests[wire.KindAcquire].Load() > 0 })
+	f.await("the calls", func() bool { return held.Load() > 0 && f.requests[wire.KindExchange].Load() > 0 })
 	f.Close()
 	for _, call := range calls {
 		f.wantErr(f.receive(call), client.ErrClosed)

@@ -63,7 +63,7 @@ func TestJobOutlastsSession(t *testing.T) {
 	f := startWithPasswords(t, shortSession)
 	f.create(1)
 	f.store(0, 0, 1)
-	outlived := f.afterRenewals(wire.KindAcquire)
+	outlived := f.afterRenewals(wire.KindExchange)
 	ctx, stop := context.WithCancel(f.ctx)
 	defer stop()
 	f.check(f.Work(ctx, client.WorkerConfig{Group: f.name, Topics: []string{f.name}}, func(job context.Context, _ client.Job) error {

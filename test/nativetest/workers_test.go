@@ -71,7 +71,7 @@ func (f *fixture) workOff(count int) []int {
 func workerRetriesLeaderErrors(f *fixture) {
 	f.create(1)
 	f.store(0, 0, 2)
-	rejected := f.rejectRequests(wire.KindAcquire, wire.CodeNotLeader)
+	rejected := f.rejectRequests(wire.KindExchange, wire.CodeNotLeader)
 	go func() {
 		for rejected.Load() < 3 && f.ctx.Err() == nil {
 			<-time.After(10 * time.Millisecond)
