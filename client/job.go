@@ -31,7 +31,8 @@ type Handler func(ctx context.Context, job Job) error
 // for example because of a rate limit. That is no failure, so it uses no attempt, and can be repeated without limit.
 // A broker of release 0.9.0 or older can only treat it like [RetryAfter], which the worker reports to OnError.
 func Postpone(delay time.Duration) error {
-	delay = min(max(delay, 0), share.DelayMillisMax*time.Millisecond)
+	delay = min(max(delay, time.Millisecond), share.DelayMillisMax*time.Millisecond)
+	// Without any delay the job would come first again, and could keep all others waiting.
 	return &verdict{wire.Postpone, int32((delay + time.Millisecond - 1).Milliseconds()), errPostponed}
 }
 

@@ -19,13 +19,16 @@ const readCommitted, readUncommitted = "read_committed", "read_uncommitted"
 type consumeFlags struct {
 	protocolFlags
 	searchFlags
-	partitions    []int32
-	from, until   string
-	count         int64
-	keyDelimiter  string
-	group, format string
-	queue, ack    string
-	readerTimeout time.Duration
+	partitions               []int32
+	from, until              string
+	count                    int64
+	keyDelimiter             string
+	group, format            string
+	queue, ack               string
+	readerTimeout            time.Duration
+	exec                     string
+	postponeDelay            time.Duration
+	execGiven, postponeGiven bool
 	// fromGiven and isolationGiven say that a flag or a client setting has replaced the default.
 	fromGiven, isolationGiven bool
 }
@@ -53,9 +56,11 @@ position. If records were deleted before the group read them, consume names them
 moves the group past them and exits with 4: at its end, or at once if it has none.
 
 With --queue it works in a share group and accepts what it has printed. --until
-end then waits until the queue has no unfinished record. --ack reject sends the
-printed records to the dead-letter topic instead. --ack release --count 1 puts
-one back, which uses up one of its attempts.
+end then waits until the queue has no unfinished record. --ack reject makes the
+printed records dead instead. --ack release --count 1 fails one, which uses up
+one of its attempts. Records that were not printed go back without using one.
+
+` + execHelp + `
 
 For a group or queue, a record counts as printed once it has been read from the
 pipe, or fsynced if the output is a file. consume fails if the reader exits early
@@ -69,6 +74,7 @@ for --group, --isolation and --from.
 ` + searchHelp,
 		Example: `  ringlog consume orders --until end
   ringlog consume orders payments --group billing
+  ringlog consume emails --queue mailer --exec ./send-email
   ringlog consume orders --from 7d --format '%p %o %k %v\n'
   ringlog consume orders --from -10 --until end --partition 0
   ringlog consume orders --until end --search refunded
@@ -88,11 +94,14 @@ for --group, --isolation and --from.
 	flags.StringVarP(&f.group, "group", "g", "", "consumer `group` to join and commit offsets for")
 	flags.StringVar(&f.queue, "queue", "", "share `group` to take records from as a worker")
 	flags.StringVar(&f.ack, "ack", ackAccept, "`verdict` on the records printed with --queue: accept, release or reject")
+	flags.StringVar(&f.exec, "exec", "", "with --queue, shell `command` that gets each job on its standard input, and whose exit code decides")
+	flags.DurationVar(&f.postponeDelay, "postpone-delay", 10*time.Second, "with --exec, how long a job waits after exit code 75")
 	flags.DurationVar(&f.readerTimeout, "reader-timeout", 0, "with --group or --queue, how long the reader of a pipe may read nothing (default 30s before its first read, then 5m)")
 	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
 	flags.StringVar(&f.isolation, "isolation", readCommitted, "isolation `level`; read_uncommitted also prints open and aborted transactions")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		f.fromGiven, f.isolationGiven = flags.Changed("from"), flags.Changed("isolation")
+		f.execGiven, f.postponeGiven = flags.Changed("exec"), flags.Changed("postpone-delay")
 		return app.consume(ctx, arguments, f)
 	})
 	return command
@@ -115,7 +124,7 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	if f.group != "" && len(f.partitions) > 0 {
 		return usageErrorf("--partition cannot be used with --group, which assigns the partitions")
 	}
-	if err := f.checkAck(); err != nil {
+	if err := cmp.Or(f.checkAck(), f.checkExec()); err != nil {
 		return err
 	}
 	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}}
@@ -124,6 +133,9 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 		return err
 	}
 	defer release()
+	if f.execGiven {
+		c.useRunner()
+	}
 	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
 	}

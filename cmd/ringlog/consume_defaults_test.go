@@ -69,7 +69,7 @@ func (s consumeSite) start(output io.Writer, line string) (interrupt func(), wai
 	var code exitCode
 	var running sync.WaitGroup
 	running.Go(func() {
-		code = run(ctx, environment{output: output, errorOutput: &complaint, variable: func(string) string { return "" }}, s.arguments(line))
+		code = run(ctx, environment{output: output, errorOutput: &complaint, environ: os.Environ(), variable: func(string) string { return "" }}, s.arguments(line))
 	})
 	s.t.Cleanup(running.Wait)
 	return cancel, func() (exitCode, string) {

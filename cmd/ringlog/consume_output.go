@@ -133,7 +133,7 @@ func (c *consumeRun) printRecord(ctx context.Context, record *kgo.Record) (passe
 func (c *consumeRun) readerFailure(cause error) error {
 	hint := "the unread records are not committed, so the group gets them again"
 	if c.queue != "" {
-		hint = "the unread records go back to the queue, and have used up one attempt"
+		hint = "the unread records go back to the queue"
 	}
 	if errors.Is(cause, errReaderStalled) {
 		hint += "\nto wait longer: --reader-timeout"

@@ -55,6 +55,9 @@ type outputPipe struct {
 	window int          // in records
 	pace   readerPace
 
+	// cutShort says that the reader has taken only a part of the first record of the last window. Any reader with a
+	// buffer does that to later ones.
+	cutShort      bool
 	hasRead       bool
 	interruptedAt time.Time
 }
@@ -83,6 +86,7 @@ func (p *outputPipe) send(ctx context.Context, report func(read int)) (read int,
 	var t transfer
 	err = p.await(ctx, &t, report)
 	read = p.recordsWithin(t.read)
+	p.cutShort = t.read > 0 && read == 0
 	took := time.Since(began)
 	p.window = nextWindow(p.window, read, p.isFull(), took)
 	p.pace.observe(read, took)

@@ -26,6 +26,7 @@ type poller struct {
 	hasEnd bool
 
 	refusedSince time.Time // when errors that may pass began; zero when the last answer was none
+	refusedLast  time.Time // the latest of those errors, for a queue
 	quietSince   time.Time // when the current series of idle polls began
 }
 

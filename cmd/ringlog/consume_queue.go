@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"ringlog/admin/clusterstatus"
 	"ringlog/admin/queueadmin"
 	"ringlog/client"
+	"ringlog/group/share"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
 )
@@ -27,6 +29,8 @@ const (
 	queueIdleCheck = 250 * time.Millisecond
 	// queueFetchWait is short, because the client sends one fetch at a time, and an idle broker delays the others.
 	queueFetchWait = 50 * time.Millisecond
+	// queueRefusalGap is above the Kafka client's longest back-off, so two errors that are further apart are unrelated.
+	queueRefusalGap = 10 * time.Second
 )
 
 // errOutputBlocked ends a run whose handler is still printing. The state of the run belongs to that handler.
@@ -52,9 +56,8 @@ func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.P
 	return explainNative(c.workAfterTrial(func() error { return c.workNatively(ctx, topics) }))
 }
 
-// workAfterTrial gives a pipe one job at a time until its reader has proved fast. Every locked job loses an attempt if the
-// reader exits, as head or a broken script does early, and a slow reader would keep its jobs from other workers. Neither
-// client can change its limit, so work joins the queue again after the trial.
+// workAfterTrial gives a pipe one job at a time until its reader has proved fast. A slow reader would keep its jobs
+// from other workers. Neither client can change its limit, so work joins the queue again after the trial.
 func (c *consumeRun) workAfterTrial(work func() error) error {
 	c.trial = c.pipe != nil
 	err := work()
@@ -72,7 +75,7 @@ func (c *consumeRun) wanted() int {
 	switch {
 	case c.stopped() || c.trialPassed():
 		return 0
-	case c.trial:
+	case c.trial || c.runner != nil:
 		return 1
 	case c.count == 0:
 		return queueRecordsMax
@@ -82,9 +85,9 @@ func (c *consumeRun) wanted() int {
 
 func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails) (err error) {
 	var unconfirmed atomic.Pointer[error]
-	// No fetch runs ahead of a poll: its locks could not be renewed, and its records might lose an attempt unprinted.
+	// No fetch runs ahead of a poll: its locks could not be renewed.
 	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(known.Names()...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
-		kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		kgo.MaxConcurrentFetches(0), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				unconfirmed.Store(&err)
 			}
@@ -92,11 +95,16 @@ func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails)
 	if err != nil {
 		return err
 	}
-	defer c.client.Close()
+	defer func() {
+		if _, undecoded := errors.AsType[undecodedJobs](err); !undecoded { // their release is a failure, and may still be unsent
+			c.spareUnpolled(ctx, known)
+		}
+		c.client.Close()
+	}()
 	for done, checked := false, time.Now(); !done && err == nil; {
 		var records []*kgo.Record
 		if records, err = c.pollQueue(ctx); len(records) > 0 {
-			err = cmp.Or(c.printAndAck(ctx, records), err)
+			err = cmp.Or(c.workAndAck(ctx, known, records), err)
 		}
 		if err == nil && (len(records) == 0 || time.Since(checked) > topicCheckInterval && c.wanted() > 0) {
 			checked, err = time.Now(), c.followTopics(ctx, known)
@@ -174,10 +182,8 @@ func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
 	polling, cancel := context.WithTimeout(ctx, 2*queueIdleCheck)
 	defer cancel()
 	fetches := c.client.PollRecords(polling, c.wanted())
-	for _, failed := range fetches.Errors() {
-		if _, refused := errors.AsType[*kerr.Error](failed.Err); refused && !kerr.IsRetriable(failed.Err) {
-			return fetches.Records(), fmt.Errorf("queue %q: %w", c.queue, failed.Err)
-		}
+	if err := c.judgeQueue(fetches); err != nil {
+		return fetches.Records(), err
 	}
 	if fetches.NumRecords() == 0 {
 		<-polling.Done() // a deleted topic fails every poll at once
@@ -185,22 +191,73 @@ func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
 	return fetches.Records(), ctx.Err()
 }
 
-// printAndAck renews the locks of the records that a slow reader has yet to take. It waits for the acknowledgements
-// even after an interrupt.
-func (c *consumeRun) printAndAck(ctx context.Context, records []*kgo.Record) error {
-	acknowledge := func(delivered int, others kgo.AckStatus) error {
-		for _, record := range records[:delivered] {
-			record.Ack(jobVerdicts[c.ack].kafka) // a second verdict is ignored
+// undecodedJobs is the Kafka client's error for a batch that it has released.
+type undecodedJobs struct{ error }
+
+// judgeQueue is poller.judge for a queue. Errors that may pass get a warning after --timeout, or fail a run with an end.
+func (c *consumeRun) judgeQueue(fetches kgo.Fetches) error {
+	var passing error
+	for _, failed := range fetches.Errors() {
+		_, refused := errors.AsType[*kerr.Error](failed.Err)
+		where := fmt.Sprintf("queue %q: reading %s, partition %d", c.queue, failed.Topic, failed.Partition)
+		switch {
+		case errors.Is(failed.Err, kerr.CorruptMessage):
+			return &failure{exitDamaged, fmt.Errorf("%s: the next job is corrupt, so the broker does not serve it", where),
+				"the broker repairs it if another copy is intact; for the offsets and the remedy: ringlog cluster status"}
+		case refused && !kerr.IsRetriable(failed.Err):
+			return fmt.Errorf("queue %q: %w", c.queue, failed.Err)
+		case failed.Partition < 0 || failed.Topic == "": // of the poll itself, or of a heartbeat that the client repeats
+		case !refused:
+			return undecodedJobs{fmt.Errorf("%s: cannot decode a batch of jobs: %w", where, failed.Err)}
+		case !errors.Is(failed.Err, kerr.UnknownTopicID) && !isMissing(failed.Err): // see followTopics
+			passing = fmt.Errorf("%s: %w", where, failed.Err)
 		}
-		for _, record := range records[delivered:] {
-			record.Ack(others)
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.app.timeout)
-		defer cancel()
-		return c.client.FlushAcks(ctx)
 	}
-	delivered, err := c.deliver(ctx, records, func(delivered int) { _ = acknowledge(delivered, kgo.AckRenew) }) // the last call reports a failure
-	return cmp.Or(err, acknowledge(delivered, kgo.AckRelease))
+	switch now := time.Now(); {
+	case fetches.NumRecords() > 0:
+		c.refusedSince = time.Time{}
+	case passing == nil:
+	case c.refusedSince.IsZero() || now.Sub(c.refusedLast) > queueRefusalGap:
+		c.refusedSince, c.refusedLast = now, now
+	case now.Sub(c.refusedSince) < c.app.timeout:
+		c.refusedLast = now
+	case c.hasEnd:
+		return passing
+	default:
+		c.refusedSince = time.Time{}
+		fmt.Fprintf(c.app.errorOutput, "warning: %v; still trying\n", passing)
+	}
+	return nil
+}
+
+// workAndAck renews the locks of the records that are not finished yet.
+func (c *consumeRun) workAndAck(ctx context.Context, known kadm.TopicDetails, records []*kgo.Record) error {
+	verdicts, err := c.work(ctx, records, int(records[0].DeliveryCount()), func(soFar []verdict) {
+		_ = c.acknowledge(ctx, known, records, soFar) // the last call reports a failure
+	})
+	return cmp.Or(err, c.acknowledge(ctx, known, records, verdicts))
+}
+
+// work prints jobs or runs the command of --exec, and returns a verdict for each, also with an error. Meanwhile it
+// passes the verdicts so far to progress, about once a second, with renewals for the others.
+// REQUIRES: with --exec there is one job, which is on that attempt.
+func (c *consumeRun) work(ctx context.Context, jobs []*kgo.Record, attempt int, progress func([]verdict)) ([]verdict, error) {
+	after := func(delivered int, others verdict) []verdict {
+		return append(slices.Repeat([]verdict{jobVerdicts[c.ack]}, delivered), slices.Repeat([]verdict{others}, len(jobs)-delivered)...)
+	}
+	renewal := verdict{kind: share.Renew}
+	delivered, err := c.deliver(ctx, jobs, func(delivered int) { progress(after(delivered, renewal)) })
+	verdicts := after(delivered, givenBack)
+	switch {
+	case delivered == len(jobs) && c.runner != nil:
+		verdicts[0], err = c.runner.run(ctx, jobs[0], attempt, func() { progress(after(0, renewal)) })
+	case delivered == len(jobs):
+	case err == nil && c.haltedByRecord:
+		verdicts[delivered] = verdict{kind: share.Release, reason: c.halted.Error()}
+	case errors.Is(err, errReaderExited) && c.pipe.cutShort && (ctx.Err() == nil || context.Cause(ctx) == errReaderExited): // the job may have crashed it
+		verdicts[delivered] = verdict{kind: share.Release, reason: "the reader of ringlog consume exited in the middle of the job"}
+	}
+	return verdicts, err
 }
 
 // drained reports whether --until end is reached. With any end, it fails if the cluster is unreachable.
@@ -242,6 +299,10 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		} else if errors.Is(err, client.ErrAuthentication) && working.Err() == nil { // the worker would retry forever
 			rejected = client.ErrAuthentication
 			stop()
+		} else if errors.Is(err, client.ErrCorrupt) {
+			rejected = cmp.Or(rejected, err)
+			stop()
+			return
 		}
 		fmt.Fprintf(c.app.errorOutput, "warning: %s\n", escapeControls(err.Error()))
 	}}
@@ -255,8 +316,9 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 			})
 		})
 	}
-	if c.count == 0 && !c.trial { // records that are locked but not printed would lose an attempt
-		config.Prefetch = queueRecordsMax
+	config.Prefetch = max(c.wanted()-1, 0)
+	if c.runner != nil {
+		config.StopTimeout = 2 * (execStopGrace + execKillGrace) // the runner ends the command before that
 	}
 	if c.sync != nil { // once per batch of results, and not for each job
 		config.Flush, c.sync = c.sync, nil
@@ -265,14 +327,15 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	err = cluster.Work(working, config, func(_ context.Context, job client.Job) error {
 		printing.Lock()
 		defer printing.Unlock()
-		if failed == nil && !c.stopped() {
-			_, failed = c.deliver(ctx, []*kgo.Record{toKafkaRecord(job.Record, &out)}, func(int) {}) // the worker renews the locks
-			if failed != nil || c.wanted() == 0 {
-				stop()
-			}
-			return cmp.Or(failed, c.halted, jobVerdicts[c.ack].native)
+		if failed != nil || c.stopped() {
+			return givenBack.native()
 		}
-		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
+		var verdicts []verdict
+		verdicts, failed = c.work(ctx, []*kgo.Record{toKafkaRecord(job.Record, &out)}, job.Attempt, func([]verdict) {}) // the worker renews the locks
+		if failed != nil || c.wanted() == 0 {
+			stop()
+		}
+		return verdicts[0].native()
 	})
 	stop()
 	watchers.Wait()

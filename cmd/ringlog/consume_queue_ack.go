@@ -12,20 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/queueadmin"
-	"ringlog/client"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 
 const ackAccept, ackRelease, ackReject = "accept", "release", "reject"
 
-// jobVerdicts has the values of consume --ack, as each protocol sends them.
-var jobVerdicts = map[string]struct {
-	kafka  kgo.AckStatus
-	native error
-}{
-	ackAccept:  {kgo.AckAccept, nil},
-	ackRelease: {kgo.AckRelease, errors.New("released with ringlog consume")},
-	ackReject:  {kgo.AckReject, client.Reject(errors.New("rejected with ringlog consume"))},
+// jobVerdicts has the values of consume --ack.
+var jobVerdicts = map[string]verdict{
+	ackAccept:  {kind: share.Accept},
+	ackRelease: {kind: share.Release, reason: "released with ringlog consume"},
+	ackReject:  {kind: share.Reject, reason: "rejected with ringlog consume"},
 }
 
 func (f consumeFlags) checkAck() error {

@@ -26,7 +26,7 @@ func TestQueueLocksForPipe(t *testing.T) {
 		before := broker.Metric(delivered)
 		s.readAndExit(s.pipe, "consume TOPIC --queue TOPIC")
 		if locked := broker.Metric(delivered) - before; locked != 4 {
-			t.Errorf("%s: a reader that exited in the fourth job used up attempts of %v", name, locked)
+			t.Errorf("%s: a reader that exited in the fourth job had locked %v", name, locked)
 		}
 
 		reader, writer := s.pipe()

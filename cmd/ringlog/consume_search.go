@@ -58,11 +58,13 @@ type searchState struct {
 	firstTypeError string
 	// halted is why the run ends before a record, which must not be committed or acknowledged.
 	halted error
+	// haltedByRecord says that the cause lies in that record, and not in an interrupt or an outage.
+	haltedByRecord bool
 }
 
 func (c *consumeRun) prepareSearch() (err error) {
 	if c.queue != "" && !c.query.Empty() {
-		return &failure{exitUsage, errors.New("--search and --filter cannot be used with --queue: a hidden job would be lost or use up its attempts"),
+		return &failure{exitUsage, errors.New("--search and --filter cannot be used with --queue: a hidden job would be lost or come back forever"),
 			"search the topic without --queue, which leaves the jobs as they are"}
 	}
 	if c.query.Empty() && c.registryURL == "" && c.query.KeyFormat == "" && c.query.ValueFormat == "" {
@@ -204,6 +206,7 @@ func (c *consumeRun) reportRecord(ctx context.Context, r *kgo.Record, cause erro
 	err := locate(r, cause)
 	if ctx.Err() != nil || c.group != "" || c.queue != "" {
 		c.halted = cmp.Or(ctx.Err(), err)
+		c.haltedByRecord = ctx.Err() == nil && !errors.Is(cause, schemas.ErrUnavailable)
 	} else if *count++; *count <= undecodedWarningsMax {
 		fmt.Fprintf(c.app.errorOutput, "warning: %v\n", err)
 	}

@@ -37,6 +37,9 @@ type consumeRun struct {
 	// trial is set while a queue locks one job at a time, and doubt once it has left a printed job unconfirmed.
 	trial bool
 	doubt error
+	// runner is set with --exec.
+	runner           *jobRunner
+	warnedOfAttempts bool
 	// incomplete is set if a span depends on an unconfirmed end.
 	incomplete error
 }

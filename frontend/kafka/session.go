@@ -74,6 +74,8 @@ type session struct {
 	clientID string
 	// software is what ApiVersions v3+ said of the client; nil before.
 	software atomic.Pointer[software]
+	// verdicts is nil until the client sends some.
+	verdicts atomic.Pointer[shareVerdicts]
 	// firstClientID points to publishedID once other goroutines may read that.
 	firstClientID atomic.Pointer[string]
 	publishedID   string

@@ -15,11 +15,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/group/queuetag"
 	"ringlog/group/share"
 	"ringlog/meta"
 )
 
 func shareAcknowledge(ctx context.Context, c *call, asked *kmsg.ShareAcknowledgeRequest, answer *kmsg.ShareAcknowledgeResponse) {
+	if verdicts, tagged := queuetag.Get[queuetag.Verdicts](&asked.UnknownTags); tagged {
+		answer.ErrorCode, answer.ErrorMessage = c.answerTo(c.session.setVerdicts(verdicts))
+		return
+	}
 	key, err := c.shareKey(asked.GroupID, asked.MemberID)
 	var s *shareSession
 	if err == nil {
@@ -38,6 +43,7 @@ func shareAcknowledge(ctx context.Context, c *call, asked *kmsg.ShareAcknowledge
 			}
 		}
 	}
+	c.session.applyVerdicts(acks.parts)
 	if s.StartAcknowledge(acks.parts); asked.ShareSessionEpoch == shareEpochClose {
 		s.Close()
 	}

@@ -48,6 +48,7 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 		answer.ErrorCode, answer.ErrorMessage = c.answerTo(err)
 		return
 	}
+	c.session.applyVerdicts(fetched.acks.parts)
 	if s.StartAcknowledge(fetched.acks.parts); asked.ShareSessionEpoch == shareEpochClose {
 		s.Close()
 	}

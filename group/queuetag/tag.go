@@ -3,6 +3,7 @@
 //
 //	DescribeShareGroupOffsets response   group: Queue; partition: Partition
 //	AlterShareGroupOffsets               partition RedrivePartition: Redrive in the request, Redriven in the response
+//	ShareAcknowledge request             Verdicts
 //	OffsetFetch response, version 8+     partition of a group with PositionSuffix: Commit
 //
 // This package is implementation, and can change in any release.
@@ -103,7 +104,7 @@ type Redriven struct {
 
 // Value is what a tag can hold.
 type Value interface {
-	Queue | Partition | Redrive | Redriven | Commit | Export | Exported | Origin
+	Queue | Partition | Redrive | Redriven | Commit | Export | Exported | Origin | Verdicts
 }
 
 // Set writes value into tags.

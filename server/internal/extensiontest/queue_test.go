@@ -2,10 +2,12 @@ package extensiontest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -201,5 +203,48 @@ func testQueueOnAnyNode(t *testing.T, c *cluster) {
 	next().jobs("409", "acknowledge", receipts(accept, held...), login)
 	if rest := next().jobs("200", "fetch", "", login).Jobs; len(values) != 9 || len(rest) > 0 {
 		t.Errorf("got %v and then %v", values, rest)
+	}
+}
+
+func TestHTTPPostponementUsesNoAttempt(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.configureQueue(f.kafka())
+	f.store("jobs", kgo.NoCompression(), kgo.StringRecord("a"), kgo.StringRecord("b"))
+	f.jobs("200", "acknowledge", receipts(`,"outcome":"postpone","delay_ms":3600000`, f.fetchJobs(1).Jobs...))
+	for range 12 {
+		jobs := f.fetchJobs(2).Jobs
+		if len(jobs) != 1 || jobs[0].Value != "b" || jobs[0].Count != 1 {
+			t.Fatalf("fetched %+v", jobs)
+		}
+		f.jobs("200", "acknowledge", receipts(`,"outcome":"postpone"`, jobs...))
+	}
+}
+
+func TestJobsThatAFrontendHasNotSeenKeepTheirAttempts(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.store("jobs", kgo.NoCompression(), kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
+	broken := errors.New("the connection is broken")
+	request := extension.JobRequest{Group: "workers", Topic: "jobs", JobsMax: 3, Wait: time.Minute}
+	if err := f.log.FetchJobs(f.ctx, request, func(extension.Job) error { return broken }); err != broken {
+		t.Fatal(err)
+	}
+	if jobs := f.fetchJobs(3).Jobs; len(jobs) != 2 || jobs[0].Value != "b" || jobs[0].Count+jobs[1].Count != 2 {
+		t.Errorf("fetched %+v", jobs)
+	}
+}
+
+func TestUnreadableHTTPJobDiesWithAReason(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.expect("201", "POST /v1/topics", `{"name":"dlq.jobs","configs":{"errors.deadletterqueue.group.enable":true}}`)
+	f.configureQueue(f.kafka(), "errors.deadletterqueue.topic.name=dlq.jobs", "share.delivery.count.limit=2")
+	f.store("jobs", kgo.ZstdCompression(), kgo.SliceRecord(make([]byte, 5<<20)))
+	for range 2 {
+		f.jobs("200", "acknowledge", receipts(`,"outcome":"release"`, f.fetchJobs(1).Unreadable...))
+	}
+	if letters, _ := f.call("GET /v1/topics/dlq.jobs/partitions/0/records?max_wait_ms=200000", ""); !strings.Contains(letters, "cannot read the job") {
+		t.Errorf("dead letters: %s", letters)
 	}
 }
