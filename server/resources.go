@@ -11,6 +11,7 @@ import (
 	"ringlog/admin/endpoint"
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/base/params"
 	"ringlog/meta"
 )
 
@@ -18,11 +19,11 @@ import (
 func (s *Server) resources() []endpoint.Resource {
 	return s.whenReady([]endpoint.Resource{
 		{Name: "broker", Get: s.brokerResource, Public: true},
-		{Name: "topics", Get: s.topicsResource},
-		{Name: "partitions", Get: s.partitionsResource},
-		{Name: "groups", Get: s.groupsResource},
-		{Name: "lag", Get: s.lagResource},
-		{Name: "rebalances", Get: s.rebalancesResource},
+		{Name: "topics", Get: s.topicsResource, Parameters: endpoint.ListParameters},
+		{Name: "partitions", Get: s.partitionsResource, Parameters: endpoint.ListParameters.Texts("topic")},
+		{Name: "groups", Get: s.groupsResource, Parameters: endpoint.ListParameters},
+		{Name: "lag", Get: s.lagResource, Parameters: endpoint.ListParameters.Texts("group").Switches("partitions", "cluster")},
+		{Name: "rebalances", Get: s.rebalancesResource, Parameters: params.Texts("group")},
 	})
 }
 

@@ -9,13 +9,15 @@ import (
 
 	"ringlog/admin/endpoint"
 	"ringlog/broker/tier"
+	"ringlog/internal/base/params"
 )
 
 // tierPageTime is how long one request works before it ends its page.
 const tierPageTime = time.Second
 
 func (s *Server) tierResources() []endpoint.Resource {
-	return s.whenReady([]endpoint.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource, Costly: true},
+	return s.whenReady([]endpoint.Resource{{Name: "tier", Get: s.tierResource, Parameters: endpoint.ListParameters},
+		{Name: "tier-verify", Get: s.tierVerifyResource, Parameters: params.Texts("topic", "partition", "offset").Switches("warnings"), Costly: true},
 		{Name: "tier-held", Get: func(ctx context.Context, _ endpoint.Question) (any, error) { return s.broker.TierHeld(ctx) }, Costly: true}})
 }
 

@@ -10,8 +10,12 @@ import (
 
 func TestNames(t *testing.T) {
 	topic := func(name string, prefixed bool) error {
-		return CheckResource(meta.ACLPattern{Resource: meta.ACLTopic, Name: name, Prefixed: prefixed})
+		return checkResource(meta.ACL{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: name, Prefixed: prefixed}})
 	}
+	acl := func(resource meta.ACLResource, op meta.Operation) meta.ACL {
+		return meta.ACL{ACLPattern: meta.ACLPattern{Resource: resource, Name: "n"}, Principal: "User:a", Host: "*", Operation: op}
+	}
+	const read, write = meta.OpRead, meta.OpWrite
 	const accepted = "<nil>"
 	for i, c := range []struct {
 		err  error
@@ -23,7 +27,16 @@ func TestNames(t *testing.T) {
 		{topic(".", false), "no topic can match"},
 		{topic(".", true), accepted},
 		{topic("*", false), accepted},
-		{CheckResource(meta.ACLPattern{Resource: meta.ACLGroup, Name: "a,b c"}), accepted},
+		{checkResource(meta.ACL{ACLPattern: meta.ACLPattern{Resource: meta.ACLGroup, Name: "a,b c"}}), accepted},
+		{CheckACLs([]meta.ACL{acl(meta.ACLTopic, read), acl(meta.ACLTopic, write), acl(meta.ACLGroup, read), acl(meta.ACLGroup, write)}), accepted},
+		{CheckACLs([]meta.ACL{acl(meta.ACLTopic, write), acl(meta.ACLGroup, write)}), "no request needs Write"},
+		{CheckACLs([]meta.ACL{acl(meta.ACLGroup, read), acl(meta.ACLGroup, write)}), "no request needs Write"},
+		{CheckACLs([]meta.ACL{acl(meta.ACLTransactionalID, meta.OpAll)}), accepted},
+		{CheckPrincipal("User:*"), accepted},
+		{CheckPrincipal("CN=*.example.com,OU=b"), accepted},
+		{CheckPrincipal("CN=*,OU=b"), "not a wildcard"},
+		{CheckUser("*"), "not a wildcard"},
+		{CheckUser("system:serviceaccount:a"), accepted},
 		{CheckPrincipal("Group:admins"), "name each user"},
 		{CheckPrincipal("User:Group:admins"), accepted},
 		{CheckPrincipal("CN=a,OU=b"), accepted},

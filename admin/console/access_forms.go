@@ -49,11 +49,11 @@ func (s *screen) FormAddress(names ...string) string {
 // ParamHas reports whether a repeated parameter has a value.
 func (s *screen) ParamHas(name, value string) bool { return slices.Contains(s.form[name], value) }
 
-// requireBooleans rejects values that flag would take for false, such as deny=1.
-func (r *request) requireBooleans(names ...string) error {
+// requireAbsent rejects parameters that the other parameters leave without effect.
+func (r *request) requireAbsent(reason string, names ...string) error {
 	for _, name := range names {
-		if !slices.Contains([]string{"", "true", "false"}, r.form.Get(name)) {
-			return invalid("%s must be true or false", name)
+		if r.text(name) != "" {
+			return invalid("%s has no effect %s", name, reason)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ type aclForm struct {
 
 func (r *request) aclForm(principal, host string, grants ...grant) aclForm {
 	common := meta.ACL{ACLPattern: meta.ACLPattern{Prefixed: r.flag("prefixed")}, Principal: principal, Host: host, Deny: r.flag("deny")}
-	return aclForm{common, grants, r.requireBooleans("deny", "prefixed")}
+	return aclForm{common: common, grants: grants}
 }
 
 // grant leaves an unknown resource type or operation zero, which no ACL can have.
@@ -49,7 +49,7 @@ func (r *request) grant(name string) grant {
 // newACLs expands the presets as --producer and --consumer of kafka-acls.sh do.
 func (r *request) newACLs() aclForm {
 	f := r.aclForm("User:"+strings.TrimPrefix(r.text("principal"), "User:"), cmp.Or(r.text("host"), "*"))
-	f.err = cmp.Or(f.err, r.requireUnpadded("principal", "resource_name", "group", "transactional_id"))
+	f.err = cmp.Or(r.requireUnpadded("principal", "resource_name", "group", "transactional_id"), r.checkPreset())
 	add := func(resource meta.ACLResource, parameter string, operations ...meta.Operation) {
 		f.grants = append(f.grants, grant{resource, r.text(parameter), operations})
 	}
@@ -64,14 +64,25 @@ func (r *request) newACLs() aclForm {
 	default:
 		f.grants = []grant{r.grant(r.text("resource_name"))}
 	}
-	unmatched := accessname.CheckPrincipal(r.text("principal"))
-	for _, acl := range f.bindings() {
-		unmatched = cmp.Or(unmatched, accessname.CheckResource(acl.ACLPattern))
-	}
+	unmatched := cmp.Or(accessname.CheckPrincipal(r.text("principal")), accessname.CheckACLs(f.bindings()))
 	if f.err == nil && unmatched != nil {
 		f.err = invalid("%v", unmatched)
 	}
 	return f
+}
+
+// checkPreset rejects the parameters of the other kinds of form.
+func (r *request) checkPreset() error {
+	switch preset := r.text("preset"); preset {
+	case "producer":
+		return r.requireAbsent("with the preset producer", "resource_type", "resource_name", "operation", "group")
+	case "consumer":
+		return r.requireAbsent("with the preset consumer", "resource_type", "resource_name", "operation", "transactional_id")
+	case "":
+		return r.requireAbsent("without a preset; use resource_type and resource_name", "topic", "group", "transactional_id")
+	default:
+		return invalid("preset must be producer or consumer, not %.40q", preset)
+	}
 }
 
 // existingACL takes the fields of an aclRow unchanged.

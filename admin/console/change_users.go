@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 
+	"ringlog/admin/accessname"
 	"ringlog/meta"
 )
 
@@ -20,6 +21,9 @@ func (c *Console) setUser(r *request) (*outcome, error) {
 	}
 	if err := r.requireUnpadded("user"); err != nil && !r.flag("existing") {
 		return nil, err
+	}
+	if err := accessname.CheckUser(r.form.Get("user")); err != nil && !r.flag("existing") {
+		return nil, invalid("%v", err)
 	}
 	return &outcome{next: link("users")}, c.operator(r).SetPassword(r.ctx, r.form.Get("user"), cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password))
 }

@@ -12,12 +12,15 @@ import (
 )
 
 // A form whose settings would delete records is shown again, with the number of records and a checkbox. The checkbox's
-// value is the form's command, so it confirms nothing if the user also edits the form. The JSON routes are for scripts
-// and do not ask.
+// value is the form's command, so it confirms nothing if the user also edits the form. The JSON routes fail
+// likewise, and take the value true.
 
-// confirmDeletion returns a conflict if the page's change deletes records and the user has not accepted that.
-func (c *Console) confirmDeletion(p *page, r *request) error {
-	if p.deletes == nil || r.ReadOnly() || r.form.Get("accept_deletion") == string(p.command(r)) {
+const acceptDeletionParameter = "accept_deletion"
+
+// confirmDeletion returns a conflict if the page's change deletes records and the user has not accepted that. accepted is
+// the parameter's value that does so, and remedy tells the user how to send it.
+func (c *Console) confirmDeletion(p *page, r *request, accepted, remedy string) error {
+	if p.deletes == nil || r.ReadOnly() || r.form.Get(acceptDeletionParameter) == accepted {
 		return nil
 	}
 	change := p.deletes(r)
@@ -33,7 +36,15 @@ func (c *Console) confirmDeletion(p *page, r *request) error {
 		return err
 	}
 	r.UnconfirmedDeletion = p.command(r)
-	return conflict("%s Nothing was changed. Correct the form, or accept the deletion below", strings.Join(retention.Describe(losses), " "))
+	return conflict("%s Nothing was changed. %s", strings.Join(retention.Describe(losses), " "), remedy)
+}
+
+// applyConfirmed is apply for the JSON routes.
+func (p *page) applyConfirmed(c *Console, r *request) (*outcome, error) {
+	if err := c.confirmDeletion(p, r, "true", "To delete these records, add "+acceptDeletionParameter+"=true"); err != nil {
+		return nil, err
+	}
+	return p.apply(c, r)
 }
 
 // The following return an empty change for a form that is invalid or not permitted. The page's change then reports that.

@@ -81,6 +81,8 @@ type Console struct {
 	salvageQuery      *clusterview.Query[struct{}, adminwire.SalvageListing]
 	clientsQuery      *clusterview.Query[string, clientmetrics.Listing]
 	transactionsQuery *clusterview.Query[struct{}, []openTransaction]
+	claimQuery        *clusterview.Query[formClaim, claimResponse]
+	resultQuery       *clusterview.Query[formResult, struct{}]
 }
 
 // New registers the console's queries with the view. It must be called before the broker starts.
@@ -95,6 +97,8 @@ func New(options Options) *Console {
 	c.salvageQuery = clusterview.Register(c.View, rpc.ConsoleSalvage, c.serveSalvage)
 	c.clientsQuery = clusterview.Register(c.View, rpc.ConsoleClients, c.serveClients)
 	c.transactionsQuery = clusterview.Register(c.View, rpc.ConsoleTransactions, c.serveTransactions)
+	c.claimQuery = clusterview.Register(c.View, rpc.ConsoleClaim, c.submissions.serveClaim)
+	c.resultQuery = clusterview.Register(c.View, rpc.ConsoleResult, c.submissions.serveResult)
 	return c
 }
 
@@ -194,7 +198,7 @@ func (c *Console) Routes(web *security.Web) (routes []endpoint.Route) {
 		}
 		if p.change != nil {
 			ui("POST "+uiPrefix+p.Name, c.submitPage(p))
-			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.apply)))
+			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.applyConfirmed)))
 		}
 		if p.command != nil {
 			api("POST "+apiPrefix+p.Name+"/command", c.serveJSON(loads(p.previewCommand)))

@@ -40,9 +40,6 @@ func downloadPage(raw *http.Request) (address string, found bool) {
 	if !httpguard.FromBrowser(raw) || !httpguard.Navigation(raw) || !httpguard.SameOrigin(raw) {
 		return "", false
 	}
-	parameters := raw.URL.Query()
-	for _, name := range []string{"as", "partial", "part", "id"} {
-		parameters.Del(name)
-	}
-	return withParameters(link(downloadPages[raw.URL.Path]), parameters), true
+	name := downloadPages[raw.URL.Path]
+	return withParameters(link(name), parametersByPage[name].load.Select(raw.URL.Query())), true
 }

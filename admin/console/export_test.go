@@ -37,7 +37,7 @@ func TestInterruptedExportResetsHTTP10(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		fmt.Fprintf(conn, "GET /?topic=orders&committed=%t HTTP/1.0\r\n\r\n", fails)
+		fmt.Fprintf(conn, "GET /v1/console/records-export?topic=orders&committed=%t HTTP/1.0\r\n\r\n", fails)
 		if got, err := io.ReadAll(conn); (err != nil) != fails || !fails && !bytes.Contains(got, []byte(`"offset":1`)) {
 			t.Errorf("interrupted: %t; read %.100q, %v", fails, got, err)
 		}

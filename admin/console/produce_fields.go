@@ -40,6 +40,9 @@ func readPart(form url.Values, name string) (p draftPart, err error) {
 	if field("-encoding") == "" && field("-subject")+field("-schema-id") != "" {
 		encoding = "subject"
 	}
+	if field("-encoding") == "" && encoding != "subject" && field("-version")+field("-message") != "" {
+		return p, invalid("%[1]s-version and %[1]s-message need %[1]s-subject or %[1]s-schema-id", name)
+	}
 	switch encoding {
 	case "lines":
 	case "", "raw":

@@ -21,8 +21,8 @@ func (s *screen) RecordLink(partition int32, offset int64) string {
 
 // Export returns the address of a file with all matches of this search.
 func (s *screen) Export(format, partial string) string {
-	_, query, _ := strings.Cut(s.With("as", format, "partial", partial, "cursor", "", "totals", "", "since", "", "tail", ""), "?")
-	return apiPrefix + "records-export?" + query
+	const name = "records-export"
+	return withParameters(apiPrefix+name, parametersByPage[name].load.Select(s.shared()), "as", format, "partial", partial)
 }
 
 // consumeCommand prints the records of a search, oldest first. It is empty for the filters that consume lacks.

@@ -65,7 +65,7 @@ func TestResultsHoldMemoryUntilTheyAreSent(t *testing.T) {
 	for memory, handler := range map[*admission.Memory]http.HandlerFunc{c.pageMemory: c.serveJSON(loads((*Console).records)), c.downloadMemory: c.download} {
 		get := func(ctx context.Context) *meteredResponse {
 			w := &meteredResponse{ResponseRecorder: httptest.NewRecorder(), memory: memory}
-			web.Require(handler, rejectJSON).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/?topic=orders", nil))
+			web.Require(handler, rejectJSON).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, apiPrefix+"records?topic=orders", nil))
 			return w
 		}
 		if w := get(t.Context()); w.Code != http.StatusOK || w.held < valueBytes || w.held > 2*valueBytes || memory.Usage().InUseBytes != 0 {

@@ -132,12 +132,17 @@ func (s *screen) ParamList(name string) string { return strings.Join(s.form[name
 
 // With returns the address of this page with some parameters replaced.
 func (s *screen) With(pairs ...any) string {
+	return withParameters(uiPrefix+s.Page.Name, s.shared(), pairs...)
+}
+
+// shared returns the parameters that belong in a link to this page.
+func (s *screen) shared() url.Values {
 	values := url.Values{}
 	maps.Copy(values, s.form)
 	maps.DeleteFunc(values, func(name string, value []string) bool {
-		return name == "done" || name == "change" || name == "unverified" || name == submissionParameter || value[0] == ""
+		return screenParameters.Has(name) || value[0] == ""
 	})
-	return withParameters(uiPrefix+s.Page.Name, values, pairs...)
+	return values
 }
 
 // JSON returns the address of this page's data, or "".
@@ -145,7 +150,7 @@ func (s *screen) JSON() string {
 	if s.Data == nil || s.Request == nil {
 		return ""
 	}
-	return apiPrefix + strings.TrimPrefix(s.With(), uiPrefix)
+	return withParameters(apiPrefix+s.Page.Name, parametersByPage[s.Page.Name].load.Select(s.shared()))
 }
 
 // Done confirms the change that led here.
@@ -217,12 +222,16 @@ func (s *screen) Sections() (tabs []tab) {
 	return tabs
 }
 
-// Tabs links to pages, and passes the topic on.
+// Tabs links to pages, and passes the topic on to those that take one.
 func (s *screen) Tabs(names ...string) (tabs []tab) {
 	for _, name := range names {
 		for _, p := range pages {
 			if p.Name == name {
-				tabs = append(tabs, tab{name, p.Title, link(name, "topic", s.Param("topic")), p == s.Page})
+				address := link(name)
+				if parametersByPage[name].screen().Has("topic") {
+					address = link(name, "topic", s.Param("topic"))
+				}
+				tabs = append(tabs, tab{name, p.Title, address, p == s.Page})
 			}
 		}
 	}

@@ -68,18 +68,20 @@ func (c *Console) submitPage(p *page) http.HandlerFunc {
 	return func(w http.ResponseWriter, raw *http.Request) {
 		r, end, err := c.begin(w, raw)
 		defer end()
-		if err == nil {
-			err = c.confirmDeletion(p, r)
+		if err == nil && p.deletes != nil {
+			err = c.confirmDeletion(p, r, string(p.command(r)), "Correct the form, or accept the deletion below")
 		}
-		result, repeated := submitted{err: err}, false
+		var result submitted
+		var repeated bool
 		if err == nil {
 			result, repeated = c.applyOnce(p, r)
+			err = result.err()
 		}
-		if result.err != nil {
-			c.newScreen(p, r).write(w, result.err)
+		if err != nil {
+			c.newScreen(p, r).write(w, err)
 			return
 		}
-		http.Redirect(w, raw, c.withNotice(result.next, r.Principal(), p.Name, notice{Command: result.command, Repeated: repeated}), http.StatusSeeOther)
+		http.Redirect(w, raw, c.withNotice(result.Next, r.Principal(), p.Name, notice{Command: result.Command, Repeated: repeated}), http.StatusSeeOther)
 	}
 }
 

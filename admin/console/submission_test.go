@@ -6,19 +6,22 @@ import (
 )
 
 func TestSubmissionRunsAgainOnlyAfterRejection(t *testing.T) {
-	for cause, runsAgain := range map[error]bool{nil: false, errors.New("timeout"): false, conflict("re-drove 1 of 2"): false, invalid("no topic"): true} {
-		log, token := newSubmissionLog(100), formToken{1, 101}
+	for result, runsAgain := range map[submitted]bool{{Next: "topics"}: false, failedSubmission(errors.New("timeout")): false,
+		failedSubmission(conflict("re-drove 1 of 2")): false, failedSubmission(invalid("no topic")): true} {
+		log, claim := newSubmissionLog(100), formClaim{Serial: 101}
 		log.addTokens(nil, 1)
-		first, _, err := log.begin(submissionKey{}, token, 1)
-		if err != nil {
-			t.Fatal(err)
+		if first, _ := log.serveClaim(t.Context(), claim); !first.Granted {
+			t.Fatal(first)
 		}
-		if concurrent, repeated, _ := log.begin(submissionKey{}, token, 1); concurrent != first || !repeated {
+		if earlier, _ := log.begin(claim); earlier == nil {
 			t.Fatal("a concurrent request does not wait for the first")
 		}
-		log.finish(first, submitted{err: cause})
-		if _, repeated, err := log.begin(submissionKey{}, token, 1); repeated == runsAgain || err != nil {
-			t.Errorf("after %v: repeated is %v, with error %v", cause, repeated, err)
+		for range 2 { // the call may be repeated
+			_, _ = log.serveResult(t.Context(), formResult{claim.Key, result})
+		}
+		again, _ := log.serveClaim(t.Context(), claim)
+		if again.Granted != runsAgain || !runsAgain && (again.Result.Status != result.Status || again.Result.Next != result.Next) {
+			t.Errorf("after %+v: %+v", result, again)
 		}
 	}
 }
@@ -28,19 +31,14 @@ func TestForgottenSubmissionIsNotAppliedAgain(t *testing.T) {
 	log := newSubmissionLog(start)
 	for i := range submissionsMax + 1 {
 		log.addTokens(nil, 1)
-		s, _, err := log.begin(submissionKey{byte(i), byte(i >> 8)}, formToken{1, start + 1 + int64(i)}, 1)
-		if err != nil {
+		if _, err := log.begin(formClaim{submissionKey{byte(i), byte(i >> 8)}, start + 1 + int64(i)}); err != nil {
 			t.Fatal(err)
 		}
-		log.finish(s, submitted{})
 	}
 	for name, serial := range map[string]int64{"before a restart": start - 1, "forgotten": start + 1, "never issued": start + 1000} {
-		if _, _, err := log.begin(submissionKey{}, formToken{1, serial}, 1); !errors.Is(err, errFormExpired) {
+		if _, err := log.begin(formClaim{Serial: serial}); !errors.Is(err, errFormExpired) {
 			t.Errorf("%s: %v", name, err)
 		}
-	}
-	if _, repeated, err := log.begin(submissionKey{}, formToken{2, 1}, 1); repeated || err != nil {
-		t.Errorf("a form of another node: repeated is %v, with error %v", repeated, err)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"ringlog/internal/base/params"
 )
 
 // Errors by which a Resource says what was wrong. Any other is 503: the broker cannot tell now.
@@ -26,6 +28,9 @@ const (
 	EntriesMax     = 1000
 )
 
+// ListParameters select a page of a list.
+var ListParameters = params.Texts("after", "limit")
+
 // Resource is one path of the JSON API, which is for the command line and scripts: it is read only, and
 // its names stay.
 type Resource struct {
@@ -34,6 +39,8 @@ type Resource struct {
 	// Get answers a question. What it returns is encoded as JSON. It returns soon, at the latest when ctx ends, and its
 	// size is bounded.
 	Get func(ctx context.Context, question Question) (any, error)
+	// Parameters are those that Get reads. Any other is rejected.
+	Parameters params.Set
 	// Costly says that Get does enough work to be abused. A browser must then show that no other site sent the request.
 	Costly bool
 	// Public says that the response names no topic or group, so that Anonymous requests may get it.
@@ -53,7 +60,11 @@ type Question struct {
 func (q *Question) Value(name string) string { return q.values.Get(name) }
 
 // newQuestion reads the parameters of a request.
-func newQuestion(values url.Values) (Question, error) {
+func newQuestion(resource *Resource, query string) (Question, error) {
+	values, err := resource.Parameters.Parse(query)
+	if err != nil {
+		return Question{}, fmt.Errorf("%w: %w", ErrBadQuestion, err)
+	}
 	q := Question{values: values, After: values.Get("after"), Limit: EntriesDefault}
 	if text := values.Get("limit"); text != "" {
 		limit, err := strconv.Atoi(text)
@@ -70,7 +81,7 @@ func resourceHandler(options *Options, resource *Resource) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), options.RequestTimeout/2)
 		defer cancel()
-		question, err := newQuestion(r.URL.Query())
+		question, err := newQuestion(resource, r.URL.RawQuery)
 		var answer any
 		if err == nil {
 			answer, err = resource.Get(ctx, question)
@@ -88,6 +99,21 @@ func resourceHandler(options *Options, resource *Resource) http.Handler {
 			answer = failed(err)
 		}
 		writeJSON(w, status, answer)
+	})
+}
+
+// taking rejects a request with any other parameter.
+func taking(parameters params.Set, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		values, err := parameters.Parse(r.URL.RawQuery)
+		if format := values.Get("format"); err == nil && format != "" && format != "json" && format != "text" {
+			err = fmt.Errorf("format must be json or text, not %.40q", format)
+		}
+		if err != nil {
+			writeJSON(w, http.StatusBadRequest, failed(err))
+			return
+		}
+		next.ServeHTTP(w, r)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"net/http"
 
 	"ringlog/internal/base/httpguard"
+	"ringlog/internal/base/params"
 )
 
 // Server is a running admin server. Its methods may be called from any goroutine.
@@ -105,12 +106,17 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func builtInHandler(options *Options) http.Handler {
 	mux := http.NewServeMux()
 	// Sooner than the server's own write timeout, or nobody would read why.
-	mux.Handle("GET /metrics", http.TimeoutHandler(metricsHandler(options), options.RequestTimeout*3/4, "admin: the metrics take too long\n"))
-	mux.Handle("GET /livez", healthHandler(options, func(h *Health) bool { return h.Alive }))
-	mux.Handle("GET /readyz", healthHandler(options, func(h *Health) bool { return h.Ready }))
-	mux.Handle("GET /healthz", healthHandler(options, func(h *Health) bool { return h.Healthy }))
+	mux.Handle("GET /metrics", taking(nil, http.TimeoutHandler(metricsHandler(options), options.RequestTimeout*3/4, "admin: the metrics take too long\n")))
+	probeParameters := params.Texts("format")
+	mux.Handle("GET /livez", taking(probeParameters, healthHandler(options, func(h *Health) bool { return h.Alive })))
+	mux.Handle("GET /readyz", taking(probeParameters, healthHandler(options, func(h *Health) bool { return h.Ready })))
+	mux.Handle("GET /healthz", taking(probeParameters, healthHandler(options, func(h *Health) bool { return h.Healthy })))
 	for _, probe := range options.Probes {
-		mux.Handle("GET "+probe.Path, probeHandler(options, probe))
+		parameters := probeParameters
+		if probe.BeginWait != nil {
+			parameters = parameters.Texts("wait")
+		}
+		mux.Handle("GET "+probe.Path, taking(parameters, probeHandler(options, probe)))
 	}
 	for i := range options.Resources {
 		resource := &options.Resources[i]
@@ -120,8 +126,8 @@ func builtInHandler(options *Options) http.Handler {
 		}
 		mux.Handle("GET /v1/"+resource.Name, handler)
 	}
-	mux.Handle("GET /{$}", indexHandler(options))
-	mux.Handle("GET /v1/{$}", indexHandler(options))
+	mux.Handle("GET /{$}", taking(nil, indexHandler(options)))
+	mux.Handle("GET /v1/{$}", taking(nil, indexHandler(options)))
 	mux.HandleFunc("GET /v1/", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusNotFound, failed(fmt.Errorf("%w: %s; resources are listed at /v1/", ErrNotFound, r.URL.Path)))
 	})

@@ -130,6 +130,8 @@ var (
 	ConsoleSalvage      = define("view.console.salvage", 0, readOnly)
 	ConsoleClients      = define("view.console.clients", 0, readOnly)
 	ConsoleCommit       = define("view.console.commit", 0, 0)
+	ConsoleClaim        = defineSince("view.console.claim", 7, 0, 0)
+	ConsoleResult       = defineSince("view.console.result", 7, 4*time.Second, readOnly) // a repeat changes nothing
 )
 
 var methods = map[string]*Method{}

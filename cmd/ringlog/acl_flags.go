@@ -67,11 +67,13 @@ func (f *aclFlags) checkNames(acls []aclFilter) error {
 	for _, principal := range slices.Concat(f.allow, f.deny, f.users) {
 		err = cmp.Or(err, accessname.CheckPrincipal(principal))
 	}
+	var bindings []meta.ACL
 	for _, acl := range acls {
-		prefixed := acl.ResourcePatternType == kmsg.ACLResourcePatternTypePrefixed
-		err = cmp.Or(err, accessname.CheckResource(meta.ACLPattern{Resource: meta.ACLResource(acl.ResourceType), Name: textOf(acl.ResourceName), Prefixed: prefixed}))
+		pattern := meta.ACLPattern{Resource: meta.ACLResource(acl.ResourceType), Name: textOf(acl.ResourceName), Prefixed: acl.ResourcePatternType == kmsg.ACLResourcePatternTypePrefixed}
+		bindings = append(bindings, meta.ACL{ACLPattern: pattern, Principal: textOf(acl.Principal), Host: cmp.Or(textOf(acl.Host), "*"),
+			Operation: meta.Operation(acl.Operation), Deny: acl.PermissionType == kmsg.ACLPermissionTypeDeny})
 	}
-	if err != nil {
+	if err = cmp.Or(err, accessname.CheckACLs(bindings)); err != nil {
 		return usageErrorf("%w", err)
 	}
 	return nil

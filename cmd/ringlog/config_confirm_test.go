@@ -167,5 +167,9 @@ func TestConsoleAsksBeforeSettingsDeleteRecords(t *testing.T) {
 	post("/ui/alter-topic", "topic=orders&config=retention.ms=7"+accept, http.StatusOK)
 	requireAll(t, s.do("config get topic orders retention.ms"), "retention.ms=7\n")
 	s.fill("scripted", "", 0)
-	post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7", http.StatusOK)
+	requireAll(t, post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7", http.StatusConflict), "up to 100 records", "accept_deletion=true")
+	post("/v1/console/set-broker-config", "broker=all&name=log.retention.ms&value=7", http.StatusConflict)
+	post("/v1/console/reset-broker-config", "broker=all&name=log.retention.ms", http.StatusConflict)
+	requireAll(t, s.do("config get topic scripted retention.ms"), "retention.ms=604800000\n")
+	post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7&accept_deletion=true", http.StatusOK)
 }

@@ -10,7 +10,7 @@ func TestNamesThatCannotMatchAreRejected(t *testing.T) {
 	s := newTerminal(t, servertest.Start(t, servertest.Options{Settings: map[string]string{
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}}))
 	s.expect(`acl create --deny-principal eve --operation read --topic orders --topic "secret,pay"`, "", exitUsage, "an ACL for each topic")
-	s.expect("acl create --deny-principal eve --operation read --topic pay*", "", exitUsage, "no topic can match")
+	s.expect("acl create --deny-principal eve --operation read --topic pay*", "", exitUsage, "not a wildcard")
 	s.expect("acl create --deny-principal eve --operation read --group * --resource-pattern-type prefixed", "", exitUsage, "not a wildcard")
 	s.expect("acl create --deny-principal user:eve --operation read --topic pay", "", exitUsage, `write "User:eve"`)
 	s.expect("acl list --json", "", exitOK, "[]")

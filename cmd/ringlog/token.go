@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/admin/accessname"
 )
 
 type tokenExpiry struct {
@@ -61,6 +63,11 @@ func newTokenCreate(app *application) *cobra.Command {
 	return app.withClient(command, func(ctx context.Context, client *kgo.Client, _ []string) error {
 		if command.Flags().Changed("max-lifetime") && *lifetime < time.Millisecond {
 			return usageErrorf("--max-lifetime must be at least 1ms")
+		}
+		for _, name := range append([]string{*owner}, *renewers...) {
+			if err := accessname.CheckUser(user(name).Name); err != nil {
+				return usageErrorf("%w", err)
+			}
 		}
 		request := kadm.CreateDelegationToken{MaxLifetime: *lifetime}
 		if command.Flags().Changed("owner") {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/accessname"
 	"ringlog/frontend/security"
 	"ringlog/internal/base/textfile"
 )
@@ -77,6 +78,9 @@ func setPassword(ctx context.Context, admin *kadm.Client, user, password string,
 	existing, err := admin.DescribeUserSCRAMs(ctx, user)
 	if err != nil {
 		return err
+	}
+	if err := accessname.CheckUser(user); err != nil && len(existing[user].CredInfos) == 0 {
+		return usageErrorf("%w", err)
 	}
 	iterations := map[kadm.ScramMechanism]int32{mechanism: scramIterations}
 	for _, info := range existing[user].CredInfos {

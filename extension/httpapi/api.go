@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"ringlog/extension"
+	"ringlog/internal/base/params"
 )
 
 // Names of the settings that error messages mention.
@@ -119,16 +120,8 @@ func (x *exchange) dispatch(methods map[string]route) (err error) {
 		x.w.Header().Set("Allow", allowed)
 		return fail(codeMethod, "this path takes %s", allowed)
 	}
-	if x.query, err = url.ParseQuery(x.r.URL.RawQuery); err != nil {
-		return invalid("malformed query: %.200v", err)
-	}
-	for name, values := range x.query {
-		if !slices.Contains(route.parameters, name) {
-			return invalid("unknown query parameter %.64q; this request takes %q", name, route.parameters)
-		}
-		if len(values) > 1 {
-			return invalid("query parameter %s is repeated", name)
-		}
+	if x.query, err = params.Texts(route.parameters...).Parse(x.r.URL.RawQuery); err != nil {
+		return invalid("%v", err)
 	}
 	if err := x.login(); err != nil {
 		return err

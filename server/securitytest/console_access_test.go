@@ -18,12 +18,12 @@ func init() {
 	}
 	const (
 		acl     = "principal=User:PREFIX&host=*&operation=Read&resource_type=Topic&resource_name=made"
-		quota   = "user=PREFIX&key=producer_byte_rate&value=1MB"
-		setting = "broker=all&name=log.retention.ms&value=9d"
+		quota   = "user=PREFIX&key=producer_byte_rate"
+		setting = "broker=all&name=log.retention.ms"
 	)
 	add("GET broker-config", "", superRole)
 	for page, parameters := range map[string]string{
-		"create-acl": acl, "delete-acl": acl, "set-quota": quota, "delete-quota": quota, "set-broker-config": setting, "reset-broker-config": setting,
+		"create-acl": acl, "delete-acl": acl, "set-quota": quota + "&value=1MB", "delete-quota": quota, "set-broker-config": setting + "&value=9d", "reset-broker-config": setting,
 		"set-user": "user=PREFIX&password=unused", "delete-user": "user=PREFIX&confirm=PREFIX", "delete-group": "group=idle-PREFIX&confirm=idle-PREFIX",
 	} {
 		add("GET "+page, "", noACLsRole)

@@ -8,13 +8,19 @@ import (
 // consoleRejections has the status of permitted requests that name something invalid or absent.
 var consoleRejections = map[string]int{"GET schema": http.StatusNotFound}
 
+var maintenanceParameters = map[string]string{
+	"move-partition": "partition=x&topic=none", "cancel-reassignments": "partition=x&topic=none", "elect-leaders": "topic=none", "rebalance": "topic=none",
+	"move-replicas": "node=99", "cancel-disk-moves": "node=99", "disk": "node=99", "drain-disk": "node=99", "cancel-drain": "node=99",
+	"operation": "id=none", "stop-operation": "id=none", "salvage-entry": "id=none", "export-salvage": "id=none", "replay-salvage": "id=none", "drop-salvage": "id=none",
+}
+
 // The maintenance routes are used here without effect. Package consoletest makes their changes.
 func init() {
 	add := func(method, names string, role consoleRole, status int) {
 		for name := range strings.FieldsSeq(names) {
 			route := method + " " + name
 			page := consolePages[route]
-			page.parameters, page.role = "id=none&node=99&partition=x&topic=none", role
+			page.parameters, page.role = maintenanceParameters[name], role
 			consolePages[route], consoleRejections[route] = page, status
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/test/kit/testenv"
@@ -221,7 +222,9 @@ func (a accessRig) testACLs() {
 		}
 	}
 	const binding = `ringlog acl create --allow-principal bob --operation read --group a,b`
-	a.s.shell(binding + " --deny-principal bob --operation write --topic a --host '*,10.0.0.1'; " + binding + " --resource-pattern-type prefixed")
+	_, err := a.s.admin.CreateACLs(a.t.Context(), kadm.NewACLs().Deny("User:bob").DenyHosts("*").Groups("a,b").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
+	must(a.t, err)
+	a.s.shell(binding + " --operation write --topic a --host '*,10.0.0.1'; " + binding + " --resource-pattern-type prefixed")
 	before := a.s.shell(list)
 	a.open(a.s.ui("acls?q=bob"))
 	a.follow("Delete", "a,b", "allow", "Read", "*")

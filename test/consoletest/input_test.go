@@ -1,0 +1,165 @@
+package consoletest
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/test/kit/ringlogtest"
+)
+
+// send returns the status and the body of a response. A POST has its parameters in the address.
+func send(t testing.TB, method, address string) (int, string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, address, nil)
+	must(t, err)
+	request.SetBasicAuth("admin", testPassword)
+	response, err := http.DefaultTransport.RoundTrip(request)
+	must(t, err)
+	defer response.Body.Close()
+	if strings.Contains(response.Header.Get("Content-Type"), "event-stream") {
+		return response.StatusCode, ""
+	}
+	text, err := io.ReadAll(response.Body)
+	must(t, err)
+	return response.StatusCode, string(text)
+}
+
+// The routes come from the index of the admin port and from the HTTP frontend's specification.
+func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
+	t.Parallel()
+	frontend := fmt.Sprint("127.0.0.1:", ringlogtest.ClusterPorts(t))
+	s := startSecured(t, "http-addr="+frontend)
+	s.shell("ringlog topic create t")
+	var addresses []string
+	var index struct{ Paths []string }
+	_, text := send(t, http.MethodGet, "http://"+s.AdminAddress+"/v1/")
+	must(t, json.Unmarshal([]byte(text), &index))
+	for _, path := range append(index.Paths, "/v1/") {
+		if path != "/ui/" {
+			addresses = append(addresses, "http://"+s.AdminAddress+path)
+		}
+		if page, found := strings.CutPrefix(path, "/v1/console/"); found {
+			addresses = append(addresses, s.ui(page))
+		}
+	}
+	_, text = send(t, http.MethodGet, "http://"+frontend+"/v1/openapi.yaml")
+	for _, path := range regexp.MustCompile(`(?m)^  (/\S+):$`).FindAllStringSubmatch(text, -1) {
+		addresses = append(addresses, "http://"+frontend+strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{offset}", "0").Replace(path[1]))
+	}
+	routes := 0
+	for _, address := range addresses {
+		for _, method := range []string{http.MethodGet, http.MethodPost} {
+			status, text := send(t, method, address+"?no-such-name=true")
+			if status == http.StatusMethodNotAllowed || status == http.StatusNotFound && (strings.Contains(address, "/ui/") && (method == http.MethodPost || strings.Contains(text, "no such page")) || strings.Contains(text, "are listed at")) {
+				continue
+			}
+			routes++
+			if status != http.StatusBadRequest || !strings.Contains(text, "no-such-name") {
+				t.Errorf("%s %s: status %d, which ignores the parameter", method, address, status)
+			}
+		}
+	}
+	if routes < 200 {
+		t.Errorf("found only %d routes", routes)
+	}
+	t.Log(routes, "routes")
+
+	const acl = "POST /v1/console/create-acl?principal=bob&"
+	for request, want := range map[string]string{
+		"GET /v1/lag?cluster=1":                                                 "true or false",
+		"GET /v1/broker?limit=1":                                                "no parameters",
+		"GET /v1/topics?limit=1;after=t":                                        "malformed",
+		"GET /readyz?wait=30s":                                                  "unknown parameter",
+		"GET /healthz?format=yaml":                                              "json or text",
+		"GET /v1/console/records?topic=t&committed=0":                           "true or false",
+		"GET /v1/console/records-export?topic=t&limit=1":                        "unknown parameter",
+		"POST /v1/console/produce?topic=t&tombstone=1":                          "true or false",
+		"POST /v1/console/produce?topic=t&value=a&value=b":                      "repeated",
+		"POST /v1/console/produce?topic=t&value-version=2":                      "need value-subject",
+		"POST /v1/console/create-topic?topic=a&topic=b":                         "repeated",
+		"POST /v1/console/create-topic?topic=c&submission=1-1":                  "unknown parameter",
+		acl + "preset=consumer&topic=t&group=g&operation=describe":              "no effect",
+		acl + "preset=reader&resource_type=topic&resource_name=t&operation=all": "preset must be",
+		acl + "resource_type=topic&resource_name=*&topic=t&operation=read":      "no effect",
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		if status, text := send(t, method, "http://"+s.AdminAddress+path); status != http.StatusBadRequest || !strings.Contains(text, want) {
+			t.Errorf("%s: status %d, want 400 and %q: %.200s", request, status, want, text)
+		}
+	}
+}
+
+// addField is what an extension of the browser, or a page of another release, could do.
+func (b *browser) addField(name, value string) {
+	b.value("document.querySelector('main form[method=post]').append(Object.assign(document.createElement('input'), " + quoted(object{"type": "hidden", "name": name, "value": value}) + "))")
+}
+
+func TestFormsRejectWhatTheyDoNotUnderstand(t *testing.T) {
+	t.Parallel()
+	s := formSite{b: startBrowser(t), single: startSecured(t)}
+	b := s.b
+	b.logIn(s.ui(""), "admin")
+	b.tolerated = "status of 400"
+	b.open(s.ui("create-acl?principal=bob&resource_name=salaries&operation=Read"))
+	b.addField("permission", "deny")
+	b.click("Create ACLs")
+	b.expect(`Unknown parameter "permission"`)
+	b.open(s.ui("create-acl?principal=bob&permission=deny"))
+	b.expect(`Unknown parameter "permission"`)
+
+	b.open(s.ui("create-acl?principal=bob&resource_type=Group&resource_name=payroll*&operation=Read&deny=true"))
+	b.click("Create ACLs")
+	b.expect("is not a wildcard")
+	s.expectOutput("ringlog acl list --json", "[]\n")
+
+	b.open(s.ui("set-user?user=User:dave"))
+	b.fill("password", testPassword, "repeat", testPassword)
+	b.click("Create user")
+	b.expect(`write "dave"`)
+}
+
+// A load balancer sends the repeats of a form to other brokers. Here the browser is given the same token by each.
+func TestFormRunsOnceOnAnyBroker(t *testing.T) {
+	t.Parallel()
+	s, b := startSite(t), startBrowser(t)
+	s.create("payments", 1, nil)
+	s.produce(&kgo.Record{Topic: "payments"})
+	form := func(node int) string {
+		return "http://" + s.Nodes[node].Admin + "/ui/produce"
+	}
+	b.open(form(2))
+	token := b.value("document.querySelector('main [name=submission]').value")
+	submit := func(node int) {
+		b.open(form(node))
+		b.fill("topic", "payments", "value", "refund", "submission", token)
+		b.click("Produce")
+	}
+	submit(0)
+	b.expect("The record was produced")
+	for _, node := range []int{1, 2, 0} {
+		submit(node)
+		b.expect("The form was sent again")
+	}
+
+	must(t, s.Nodes[2].Stop())
+	b.tolerated = "status of 409"
+	submit(1)
+	b.expect("cannot tell whether it was sent before")
+	s.await("the end offset", func() error {
+		ends, err := s.admin.ListEndOffsets(t.Context(), "payments")
+		if end, _ := ends.Lookup("payments", 0); err == nil && end.Offset != 2 {
+			err = fmt.Errorf("the topic ends at %d, not 2", end.Offset)
+		}
+		return err
+	})
+	b.click("Produce") // with the token of the broker that showed the error
+	b.expect("The record was produced")
+
+}
