@@ -53,6 +53,12 @@ func (b *Broker) DeadJobs(ctx context.Context, groupID string, id SharePartition
 	return b.queues.DeadJobs(ctx, groupID, id, from)
 }
 
+// JobState describes what a share group has done with one record. The caller must have checked that the user may read
+// the topic.
+func (b *Broker) JobState(ctx context.Context, groupID string, id SharePartition, offset int64) (share.Job, error) {
+	return b.queues.JobState(ctx, groupID, id, offset)
+}
+
 // ShareMetrics returns the current figures.
 func (b *Broker) ShareMetrics() ShareMetrics { return b.queues.Metrics() }
 

@@ -85,7 +85,11 @@ func (s *shareState) passed(own, source share.Progress, topic *meta.Topic) int64
 
 func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareMirrored) error {
 	topic, ok := m.image.TopicByID(p.Topic)
-	copied, invalid := p.Progress.Partition(p.Epoch)
+	progress := p.Progress
+	if !m.image.Finalized(meta.FeatureDeadList) {
+		progress.DeadList = nil
+	}
+	copied, invalid := progress.Partition(p.Epoch)
 	g, err := m.shareGroupOf(r.GroupID)
 	switch {
 	case !ok || topic.Mirror == nil || p.Partition < 0 || int(p.Partition) >= len(topic.Partitions):

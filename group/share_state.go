@@ -348,12 +348,11 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		}
 		topic, _ := m.image.TopicByID(o.Topic)
 		s, _ := g.stateOf(topic, o.Partition)
-		reset := share.New(o.Offset, epoch)
-		_ = reset.RestoreDead(g.deadPages(s.id())) // a reset is the remedy for unreadable pages, and drops them
+		reset := share.Reset(o.Offset, epoch, s.Marks, g.deadPages(s.id()))
 		g.replaceDeadPages(c, s.id(), reset.DeadPages())
 		s.Snapshot, _ = reset.Snapshot()
 		s.Sequence = 0
-		s.Token, s.leaderEpoch, s.Marks = 0, -1, share.MarksAfterReset(s.Marks)
+		s.Token, s.leaderEpoch, s.Marks = 0, -1, reset.Marks()
 		s.firstPartitions, s.inherited = max(s.firstPartitions, 0), nil // no longer a copy
 		g.storeState(c, s)
 	}

@@ -57,6 +57,7 @@ const (
 	FeatureFrontendCalls
 	FeatureDiskLatency
 	FeatureWaitingJobs
+	FeatureDeadList
 	featureCount
 )
 
@@ -134,6 +135,7 @@ var featureTable = [featureCount]struct {
 	FeatureDiskLatency:     {"disk-latency", 6, whenFinalized, "A broker gives up the leadership of all partitions on a slow disk, even of those that get few records"},
 
 	FeatureWaitingJobs: {"waiting-jobs", 7, whenFinalized, "Jobs that are postponed or wait for a retry do not count toward a queue's limit of record locks"},
+	FeatureDeadList:    {"dead-list", 7, whenFinalized, "A queue lists every dead job, also if it has a dead-letter topic, and counts those that retention removes"},
 }
 
 // Features returns all features in the order of their levels.

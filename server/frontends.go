@@ -113,7 +113,9 @@ func (s *Server) openGateway() {
 		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"), DeleteTopics: s.config.boolean("delete.topic.enable"),
 		Relay: gateway.RelayOptions{Authority: s.config.authority, Frames: s.pools.frames, NewSession: s.kafka.NewSession},
 	}
-	s.gateway.Store(gateway.New(options))
+	g := gateway.New(options)
+	s.gateway.Store(g)
+	go g.AdoptLetters()
 }
 
 // listenFunc starts to serve at addr.

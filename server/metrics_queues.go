@@ -37,7 +37,7 @@ func queueMetric(name, help string, kind prometheus.ValueType, value func(*broke
 }
 
 var queueRecords = prometheus.NewDesc(metricNamePrefix+"queue_records",
-	"Records of a queue that this broker coordinates: waiting, in_flight, backed_off, dead_pending, and dead and lost since the last reset.", []string{"group", "state"}, nil)
+	"Records of a queue that this broker coordinates: waiting, in_flight, backed_off, dead and dead_pending. Since the last reset, lost have left the log unfinished, and dead_removed while they were dead.", []string{"group", "state"}, nil)
 
 // queueCollector exports queueRecords. Lag and age are among the metrics of groups.
 type queueCollector struct{ server *Server }
@@ -60,6 +60,7 @@ func (c *queueCollector) Collect(out chan<- prometheus.Metric) {
 			totals["backed_off"] += p.BackedOff
 			totals["dead_pending"] += p.DeadPending
 			totals["dead"] += p.Dead
+			totals["dead_removed"] += p.DeadRemoved
 			totals["lost"] += p.Lost
 		}
 		for state, records := range totals {

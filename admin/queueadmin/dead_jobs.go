@@ -14,7 +14,7 @@ import (
 func RedriveKept(ctx context.Context, client *kgo.Client, job *redrive.Job, q *Queue, selection redrive.Selection) error {
 	var partitions []redrive.SourcePartition
 	for _, p := range q.Partitions {
-		if q.KeepsDeadJobs && (p.Counts == nil || p.Dead > 0) {
+		if q.KeepsDeadJobs && (p.Counts == nil || p.Dead > 0 || selection != nil) {
 			partitions = append(partitions, redrive.SourcePartition{Topic: p.Topic, TopicID: p.TopicID.String(), Partition: p.Partition})
 		}
 	}

@@ -180,7 +180,7 @@ func (c *cluster) Source(ctx context.Context, name string, partition int32) (id 
 func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r share.Redrive) (_ share.Redriven, retry bool, _ error) {
 	result, retry, err := c.send(ctx, topic,
 		queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
-	return share.Redriven{Handled: result.Handled, Revived: result.Revived, Expired: result.Expired, Checked: result.Checked}, retry, err
+	return share.Redriven{Handled: result.Handled, Revived: result.Revived, Expired: result.Expired, Checked: result.Checked, Skipped: result.Skipped}, retry, err
 }
 
 func (c *cluster) send(ctx context.Context, topic string, r queuetag.Redrive) (none queuetag.Redriven, retry bool, _ error) {

@@ -54,6 +54,11 @@ func capQueue(queue queueProgress, ids map[string]meta.TopicID, ends map[partiti
 		for _, page := range state.DeadPages {
 			ranges += len(page.Data) / rangeBytes
 		}
+		if state.DeadList != nil {
+			for _, page := range state.DeadList.Packed {
+				ranges += len(page.Data) / rangeBytes
+			}
+		}
 	}
 	return chunks
 }

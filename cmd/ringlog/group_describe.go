@@ -112,7 +112,11 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 		return nil, err
 	}
 	memberships := groupadmin.Describe(ctx, sampler.client, listed)
-	sample, err := sampler.sampleOf(ctx, listed, memberships)
+	consumers, err := sampler.withoutRedrivePositions(ctx, slices.Clone(listed))
+	if err != nil {
+		return nil, err
+	}
+	sample, err := sampler.sampleOf(ctx, consumers, memberships)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,9 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler,
 		return nil, false
 	}
 	listed, err := listedGroups(ctx, sampler.admin, sampler.groups)
+	if err == nil {
+		listed, err = sampler.withoutRedrivePositions(ctx, listed)
+	}
 	if err != nil {
 		return nil, false
 	}

@@ -62,6 +62,9 @@ func (s *lagSampler) skips(err error) bool { return len(s.groups) == 0 && bulk.I
 // sample looks once.
 func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	listed, err := listedGroups(ctx, s.admin, s.groups)
+	if err == nil {
+		listed, err = s.withoutRedrivePositions(ctx, listed)
+	}
 	if s.listed = listed; err != nil {
 		return lagSample{}, err
 	}

@@ -42,7 +42,7 @@ const backlogHelp = `  LAG         unfinished records
   WAITING     not delivered yet, or due for a retry
   IN-FLIGHT   locked by a worker
   BACKED-OFF  waiting for a retry's delay
-  DEAD        rejected or out of attempts since the last reset, less re-driven
+  DEAD        rejected or out of attempts; queue redrive lists them
   OLDEST      age of the oldest unfinished record`
 
 var backlogHeadings = []string{"LAG", "WAITING", "IN-FLIGHT", "BACKED-OFF", "DEAD", "OLDEST"}
@@ -207,6 +207,9 @@ func (app *application) warnAboutQueue(q *queueadmin.Queue) {
 		}
 		if p.Counts != nil && p.Lost > 0 {
 			warn("retention or a loss in the log removed %s", count(int(p.Lost), "unfinished record"))
+		}
+		if p.Counts != nil && p.DeadRemoved > 0 {
+			warn("retention removed %s", count(int(p.DeadRemoved), "dead job"))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/queueadmin"
@@ -27,13 +28,12 @@ func newQueueRedrive(app *application) *cobra.Command {
 		Short: "List the dead jobs of a queue, or deliver them again",
 		Long: `Make the dead jobs of a queue available to it again, with a delivery count of
 zero. Nothing is produced, so other groups see no duplicates. Workers may keep
-running. Unless --execute is given, this is a dry run, which lists the dead jobs
-that the queue keeps.
+running. Unless --execute is given, this is a dry run, which lists the dead
+jobs. A job leaves the list when it is re-driven, so the command can be repeated.
 
-If the queue has a dead-letter topic, its letters are read too. Each run
-continues where the last one stopped, and leaves out the letters that were
-re-driven in the console. --from overrides both: a letter that is re-driven
-twice is delivered twice.
+If the queue has a dead-letter topic, its new letters are read too, to find the
+jobs whose records have expired. With --from, the command re-drives the jobs of
+the letters from there on instead, even those that are no longer dead.
 
 ` + positionHelp,
 		Example: `  ringlog queue redrive mailer
@@ -61,18 +61,7 @@ twice is delivered twice.
 		if err != nil {
 			return usageErrorf("--source: %w", err)
 		}
-		job.Selects = selection.Has
-		if err := app.redrive(ctx, &job, selection, from, to); err != nil {
-			return err
-		}
-		switch err := selection.Check(job.Tally); {
-		case err == nil:
-			return nil
-		case job.DeadLetterTopic == "":
-			return &failure{exitRefused, err, "to list the dead jobs: ringlog queue redrive " + printable(job.Group)}
-		default:
-			return &failure{exitRefused, err, "to repeat a re-drive, add --from start"}
-		}
+		return app.redrive(ctx, &job, selection, from, to)
 	})
 	return command
 }
@@ -87,16 +76,35 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		return err
 	}
 	defer client.Close()
+	needsLetters := r.Again || r.SkipExpired || to != "" || r.DeadLetterTopic != ""
 	q, err := resolveRedrive(ctx, client, r, to)
 	if err != nil {
 		return err
 	}
-	err = queueadmin.RedriveKept(ctx, client, r, q, selection)
-	if r.DeadLetterTopic != "" && (err == nil || errors.Is(err, redrive.ErrRejected)) { // letters have their own rules of access
-		err = redriveLetters(ctx, client, r, start, to)
+	needsLetters = needsLetters || q.Counts != nil && q.DeadUnlisted > 0
+	letters := func() error {
+		if r.DeadLetterTopic == "" {
+			return nil
+		}
+		err := redriveLetters(ctx, client, r, start, to)
+		if q.ListsAllDeadJobs && !needsLetters && isUnreadable(err) && !errors.Is(err, redrive.ErrRejected) {
+			fmt.Fprintf(app.errorOutput, "warning: the dead letters were not read, so jobs whose records have expired are not counted: %s\n", escapeControls(err.Error()))
+			return nil
+		}
+		return err
 	}
-	if err == nil || r.Tally != (redrive.Tally{}) {
-		err = cmp.Or(err, app.print(r, func() { app.printRedrive(r) }))
+	kept := func() error { return queueadmin.RedriveKept(ctx, client, r, q, selection) }
+	if selection != nil {
+		err = redriveSelection(r, selection, kept, letters)
+	} else if err = letters(); (err == nil || isUnreadable(err) || !r.Execute) && !(r.Again && q.ListsAllDeadJobs) {
+		err = cmp.Or(kept(), err)
+	}
+	if err == nil || r.Tally != (redrive.Tally{}) || len(r.Ran()) > 0 {
+		if err == nil && selection != nil {
+			err = checkSelection(r, selection)
+		}
+		report := newRedriveReport(r, q, selection)
+		err = cmp.Or(err, app.print(report, func() { app.printRedrive(report, err != nil) }))
 	}
 	switch {
 	case errors.Is(err, redrive.ErrExpired):
@@ -107,6 +115,58 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		return &failure{exitRefused, err, "say where to continue with --from"}
 	}
 	return err
+}
+
+// isUnreadable reports whether a topic or group is missing or denied.
+func isUnreadable(err error) bool {
+	if f, ok := errors.AsType[*failure](err); ok && f.code == exitNotFound {
+		return true
+	}
+	return errors.Is(err, redrive.ErrRejected) || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) || isMissing(err)
+}
+
+// redriveSelection reads letters only for the jobs that the queue's list cannot judge.
+func redriveSelection(r *redrive.Job, selection redrive.Selection, kept, letters func() error) error {
+	err := kept()
+	rest := r.Undecided(selection)
+	if len(rest) == 0 || r.DeadLetterTopic == "" || err != nil && !errors.Is(err, redrive.ErrRejected) { // letters have their own rules of access
+		return err
+	}
+	r.Selects = rest.Has
+	return letters()
+}
+
+func checkSelection(r *redrive.Job, selection redrive.Selection) error {
+	err := selection.Check(r.Tally)
+	if err == nil {
+		return nil
+	}
+	hint := "to list the dead jobs: ringlog queue redrive " + printable(r.Group)
+	if r.DeadLetterTopic != "" && !r.Again {
+		hint += "; to repeat a re-drive, add --from start"
+	}
+	return &failure{exitRefused, err, hint}
+}
+
+// redriveReport is the output of queue redrive.
+type redriveReport struct {
+	*redrive.Job
+	// DeadRemoved is the queue's count of the dead jobs that retention has removed.
+	DeadRemoved  int64              `json:"dead_removed"`
+	RedrivenJobs []redrive.JobRange `json:"redriven_jobs,omitempty"`
+	// Selected has the outcome of each --source.
+	Selected []redrive.Result `json:"selected,omitempty"`
+}
+
+func newRedriveReport(r *redrive.Job, q *queueadmin.Queue, selection redrive.Selection) redriveReport {
+	report := redriveReport{Job: r, Selected: r.Results(selection)}
+	if q.Counts != nil {
+		report.DeadRemoved = q.DeadRemoved
+	}
+	if r.Execute {
+		report.RedrivenJobs = r.Ran()
+	}
+	return report
 }
 
 // resolveRedrive describes the queue and checks the topics that the flags name.
@@ -146,14 +206,38 @@ func redriveLetters(ctx context.Context, client *kgo.Client, r *redrive.Job, fro
 	return queueadmin.Redrive(ctx, client, r, to)
 }
 
+func offsetRange(first, last int64) string {
+	if last > first {
+		return fmt.Sprint(first, "-", last)
+	}
+	return fmt.Sprint(first)
+}
+
+// printPartialRedrive says which jobs were re-driven by a run that has not re-driven them all.
+func (app *application) printPartialRedrive(r redriveReport) {
+	rows := [][]string{{"TOPIC", "PARTITION", "OFFSETS", "OUTCOME"}}
+	for _, job := range r.Selected {
+		rows = append(rows, []string{job.Topic, fmt.Sprint(job.Partition), fmt.Sprint(job.Offset), string(job.Outcome)})
+	}
+	if len(r.Selected) == 0 {
+		for _, jobs := range r.RedrivenJobs {
+			rows = append(rows, []string{jobs.Topic, fmt.Sprint(jobs.Partition), offsetRange(jobs.First, jobs.Last), string(share.OutcomeRedriven)})
+		}
+	}
+	if len(rows) > 1 {
+		table(app.output, rows)
+		fmt.Fprintln(app.output)
+	}
+}
+
 func (app *application) printDeadJobs(jobs []redrive.DeadJobs) {
 	rows := [][]string{{"TOPIC", "PARTITION", "OFFSETS", "ATTEMPTS", "CAUSE", "REASON"}}
 	for _, dead := range jobs {
-		offsets := fmt.Sprint(dead.First)
-		if dead.Last > dead.First {
-			offsets += fmt.Sprint("-", dead.Last)
+		cause := dead.Cause
+		if dead.Accepted > 0 {
+			cause += fmt.Sprintf(" (%d dead)", dead.Jobs())
 		}
-		rows = append(rows, []string{dead.Topic, fmt.Sprint(dead.Partition), offsets, fmt.Sprint(dead.Attempts), dead.Cause, cmp.Or(dead.Reason, "-")})
+		rows = append(rows, []string{dead.Topic, fmt.Sprint(dead.Partition), offsetRange(dead.First, dead.Last), fmt.Sprint(dead.Attempts), cause, cmp.Or(dead.Reason, "-")})
 	}
 	table(app.output, rows)
 	fmt.Fprintln(app.output)
@@ -162,9 +246,12 @@ func (app *application) printDeadJobs(jobs []redrive.DeadJobs) {
 	}
 }
 
-func (app *application) printRedrive(r *redrive.Job) {
+func (app *application) printRedrive(r redriveReport, failed bool) {
 	if len(r.DeadJobs) > 0 {
 		app.printDeadJobs(r.DeadJobs)
+	}
+	if failed && r.Execute {
+		app.printPartialRedrive(r)
 	}
 	table(app.output, [][]string{
 		{"DEAD-LETTER TOPIC", "REDRIVEN", "REPUBLISHED", "EXPIRED", "DUPLICATES", "FOREIGN"},
@@ -172,6 +259,9 @@ func (app *application) printRedrive(r *redrive.Job) {
 	})
 	if r.Unverified > 0 {
 		fmt.Fprintf(app.errorOutput, "warning: %d letters could be matched only by offset; if the source or the dead-letter topic has lost its end since they were written, check their jobs\n", r.Unverified)
+	}
+	if r.DeadRemoved > 0 {
+		fmt.Fprintf(app.errorOutput, "retention has removed %s since the queue's last reset\n", count(int(r.DeadRemoved), "dead job"))
 	}
 	if !r.Execute {
 		fmt.Fprintln(app.errorOutput, "nothing was changed: to re-drive, add --execute")

@@ -2,14 +2,79 @@ package gateway
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"ringlog/broker"
+	"ringlog/extension"
 	"ringlog/group/redrive"
 	"ringlog/group/share"
+	"ringlog/meta"
 )
 
-// redriveKept re-drives the sources that the queue keeps as dead jobs. It reports whether that were all of them.
-func (c *letterCluster) redriveKept(ctx context.Context, sources []share.Source) (complete bool, err error) {
+// adoptInterval is how often the gateway looks for queues with unlisted dead jobs, and adoptTimeout bounds one of them.
+const adoptInterval, adoptTimeout = 2 * time.Second, time.Hour
+
+// AdoptLetters lists the dead jobs that only letters from below feature level 7 know, for the queues that this broker
+// coordinates. It returns when the gateway drains.
+func (g *Gateway) AdoptLetters() {
+	ticker := time.NewTicker(adoptInterval)
+	defer ticker.Stop()
+	// tried has the descriptions that were acted on. The next round of the lag monitor replaces them.
+	var tried []*broker.Queue
+	for {
+		select {
+		case <-g.draining.Done():
+			return
+		case <-ticker.C:
+		}
+		queues := g.Broker.Queues()
+		if !g.Broker.Image().Finalized(meta.FeatureDeadList) || slices.Equal(queues, tried) {
+			continue
+		}
+		for _, q := range queues {
+			err := g.run(g.draining, adoptTimeout, func(ctx context.Context) error { return g.adoptLetters(ctx, q) })
+			if err != nil && g.draining.Err() == nil && !retriable(err) {
+				g.log.Warn("cannot list the dead jobs of a queue's earlier dead letters", "group", q.GroupID, "error", err,
+					"remedy", "ringlog queue redrive can still re-drive them")
+			}
+		}
+		tried = queues
+	}
+}
+
+func (g *Gateway) adoptLetters(ctx context.Context, q *broker.Queue) error {
+	c := &letterCluster{g: g, job: &redrive.Job{Group: q.GroupID}, sources: map[string]*broker.Topic{}}
+	var letterTopic string
+	if q.DeadLetterTopic != "" {
+		var err error
+		if c.letters, err = g.findTopic(q.DeadLetterTopic); err == nil {
+			letterTopic = c.letters.Name
+		} else if translate(err).Code != extension.ErrNotFound {
+			return err
+		}
+	}
+	var partitions []redrive.SourcePartition
+	for _, p := range q.Partitions {
+		if p.DeadUnlisted == 0 || p.Error != "" {
+			continue
+		}
+		// A request would stop a mirrored queue from following its source, and a mirror copies no dead-letter settings.
+		topic, err := g.findTopic(p.Topic)
+		if err != nil || topic.ID != p.TopicID || topic.Mirror != nil && (topic.ReadOnly() || c.letters == nil) {
+			continue
+		}
+		c.sources[p.Topic] = topic
+		partitions = append(partitions, redrive.SourcePartition{Topic: p.Topic, Partition: p.Partition})
+	}
+	if partitions == nil {
+		return nil
+	}
+	return redrive.Adopt(ctx, c, q.GroupID, letterTopic, partitions)
+}
+
+// redriveKept re-drives the sources that the queue lists as dead jobs.
+func (c *letterCluster) redriveKept(ctx context.Context, sources []share.Source) error {
 	var partitions []redrive.SourcePartition
 	seen := map[redrive.SourcePartition]bool{}
 	for _, s := range sources {
@@ -19,8 +84,7 @@ func (c *letterCluster) redriveKept(ctx context.Context, sources []share.Source)
 			partitions = append(partitions, p)
 		}
 	}
-	err = c.job.RunKept(ctx, c, partitions, sources)
-	return redrive.Selection(sources).Check(c.job.Tally) == nil, err
+	return c.job.RunKept(ctx, c, partitions, sources)
 }
 
 // DeadJobs implements redrive.Keeper.

@@ -12,7 +12,7 @@ import (
 // needs Read on the group and on a letter's source topic. Other letters stay unknown.
 func (o *Operator) LetterStates(ctx context.Context, groupID string, topic *broker.Topic, letters []*redrive.Listed) error {
 	job := &redrive.Job{Group: groupID, Ranges: map[int32]redrive.Range{}}
-	c := &letterCluster{Operator: o, job: job, letters: topic, sources: map[string]*broker.Topic{}}
+	c := &letterCluster{g: o.g, caller: o.caller, job: job, letters: topic, sources: map[string]*broker.Topic{}}
 	var permitted []*redrive.Listed
 	for _, l := range letters {
 		if !o.caller.Allows(meta.OpRead, meta.ACLGroup, groupID) || !o.caller.Allows(meta.OpRead, meta.ACLTopic, l.Source.Topic) {

@@ -18,7 +18,7 @@ import (
 	"ringlog/record"
 )
 
-// Redrive runs a job on those of sources that the queue keeps as dead jobs, and then on the letters of the others. It
+// Redrive runs a job on those of sources that the queue lists, and then on the letters of those it cannot judge. It
 // checks every source before it changes anything. It needs Read on the group and on all topics that it uses, and moves
 // the position only with Read on its group.
 func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []share.Source) error {
@@ -26,7 +26,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		if err := o.authorize(meta.OpRead, meta.ACLGroup, job.Group); err != nil {
 			return err
 		}
-		c, selected := &letterCluster{Operator: o, job: job, sources: map[string]*broker.Topic{}}, map[share.Source]bool{}
+		c, selected := &letterCluster{g: o.g, caller: o.caller, job: job, sources: map[string]*broker.Topic{}}, map[share.Source]bool{}
 		for _, s := range sources {
 			if c.sources[s.Topic] == nil {
 				if c.sources[s.Topic], err = o.topic(meta.OpRead, s.Topic); err != nil {
@@ -39,10 +39,15 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 			if !c.hasTopicOf(s) && c.sources[s.Topic].Mirror == nil {
 				return fail(extension.ErrConflict, "topic %s was deleted and created again, so the letter's record is gone", s.Topic)
 			}
+		}
+		if err := c.redriveKept(ctx, sources); err != nil {
+			return redriveFailure(job, err)
+		}
+		for _, s := range job.Undecided(sources) {
 			selected[c.selectionKey(s)] = true
 		}
-		if complete, err := c.redriveKept(ctx, sources); complete || err != nil {
-			return redriveFailure(job, err)
+		if len(selected) == 0 {
+			return nil
 		}
 		if c.letters, err = o.deadLetterTopic(ctx, job.Group); c.letters == nil {
 			return err
@@ -59,7 +64,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 func redriveFailure(job *redrive.Job, err error) error {
 	switch {
 	case errors.Is(err, redrive.ErrPosition):
-		return fail(extension.ErrConflict, "%d re-driven, then: %v; say where to continue with ringlog queue redrive --from", job.Redriven, err)
+		return fail(extension.ErrConflict, "%d re-driven, then: %v; the command ringlog queue redrive can continue from another letter", job.Redriven, err)
 	case errors.Is(err, redrive.ErrQueueFull):
 		return fail(extension.ErrConflict, "%d re-driven, then: %v", job.Redriven, err)
 	case errors.Is(err, group.ErrGroupNotFound):
@@ -70,7 +75,7 @@ func redriveFailure(job *redrive.Job, err error) error {
 	return nil
 }
 
-// deadLetterTopic returns nil without an error for a queue that keeps its dead jobs instead.
+// deadLetterTopic returns nil without an error for a queue that keeps its dead jobs and has no such topic.
 func (o *Operator) deadLetterTopic(ctx context.Context, groupID string) (*broker.Topic, error) {
 	queue, err := o.g.Broker.DescribeQueue(ctx, groupID)
 	switch {
@@ -87,12 +92,17 @@ func (o *Operator) deadLetterTopic(ctx context.Context, groupID string) (*broker
 	if err != nil && translate(err).Code == extension.ErrDenied { // the name may be hidden from the user
 		err = fail(extension.ErrDenied, "%s lacks the ACL for Read on the queue's dead-letter topic", o.caller.Principal())
 	}
+	if err != nil && translate(err).Code == extension.ErrNotFound {
+		return nil, nil
+	}
 	return topic, err
 }
 
 // letterCluster implements redrive.Cluster for topics that are authorized.
 type letterCluster struct {
-	*Operator
+	g *Gateway
+	// caller is nil for the broker itself.
+	caller  *security.Caller
 	job     *redrive.Job
 	letters *broker.Topic
 	sources map[string]*broker.Topic
@@ -129,7 +139,9 @@ func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) (
 	page := letterPage{next: response.Body.Offset}
 	batches, err := splitBatches(response.batches)
 	for ; err == nil && len(batches) > 0 && len(page.letters) < redrive.PageLetters; batches = batches[1:] {
-		c.caller.Charge(security.FetchRate, len(batches[0]))
+		if c.caller != nil {
+			c.caller.Charge(security.FetchRate, len(batches[0]))
+		}
 		err = cmp.Or(ctx.Err(), page.add(batches[0]))
 	}
 	return page.letters, page.next, err
@@ -157,7 +169,7 @@ func (p *letterPage) add(batch record.Batch) error {
 			p.next = max(p.next, batch.LastOffset()+1)
 			break
 		}
-		p.letters, p.next = append(p.letters, redrive.Letter{Offset: r.Offset, Millis: r.Millis, Source: r.Source()}), r.Offset+1
+		p.letters, p.next = append(p.letters, redrive.Letter{Offset: r.Offset, Millis: r.Millis, Source: r.Source(), Death: r.Death()}), r.Offset+1
 	}
 	return nil
 }

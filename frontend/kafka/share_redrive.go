@@ -16,13 +16,15 @@ import (
 )
 
 func (c *call) queueTag(q *broker.Queue) queuetag.Queue {
+	image := c.session.protocol.broker.Image()
 	return queuetag.Queue{DeadLetterTopic: q.DeadLetterTopic, Defaults: q.Defaults.String(),
-		KeepsDeadJobs: c.session.protocol.broker.Image().Finalized(meta.FeatureDeadJobs)}
+		KeepsDeadJobs: image.Finalized(meta.FeatureDeadJobs), ListsAllDeadJobs: image.Finalized(meta.FeatureDeadList)}
 }
 
 func queueDetail(p *broker.QueuePartition) (tags kmsg.Tags) {
 	queuetag.Set(&tags, queuetag.Partition{
-		Counts:   queuetag.Counts{Waiting: p.Waiting, InFlight: p.InFlight, BackedOff: p.BackedOff, DeadPending: p.DeadPending, Dead: p.Dead, Lost: p.Lost},
+		Counts: queuetag.Counts{Waiting: p.Waiting, InFlight: p.InFlight, BackedOff: p.BackedOff, DeadPending: p.DeadPending, Dead: p.Dead, Lost: p.Lost,
+			DeadRemoved: p.DeadRemoved, DeadUnlisted: p.DeadUnlisted},
 		Finished: p.Finished(), OldestMillis: p.OldestMillis, DeadLetterError: p.DeadLetterError, DeadLetterWarning: p.DeadLetterWarning, Error: p.Error,
 	})
 	return tags
@@ -60,5 +62,5 @@ func redriveOrList(ctx context.Context, b *broker.Broker, groupID string, topic 
 	}
 	done, err := b.RedriveWith(ctx, groupID, id,
 		share.Redrive{Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
-	return queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked}, err
+	return queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked, Skipped: done.Skipped}, err
 }

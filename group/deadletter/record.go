@@ -56,6 +56,9 @@ func (r *Record) Source() share.Source {
 	return source
 }
 
+// Death returns what a letter says about the death of its source.
+func (r *Record) Death() share.Letter { return share.LetterOf(r.letter) }
+
 // Checksum returns wanted if a letter of r can have that checksum, and else that of the whole record. It is 0 only for nil.
 func (r *Record) Checksum(wanted uint32) uint32 {
 	switch {

@@ -11,6 +11,7 @@ package queuetag
 
 import (
 	"encoding/json"
+	"strings"
 
 	"ringlog/group/share"
 	"ringlog/internal/base/retentiontag"
@@ -26,6 +27,12 @@ const RedrivePartition = -1
 // PositionSuffix ends the name of the consumer group that holds a queue's position in its dead-letter topic.
 const PositionSuffix = ".redrive"
 
+// QueueOfPosition returns the queue whose position a consumer group has, if there is a queue with that id. That group is
+// no consumer: it moves only with a re-drive, so its lag means nothing.
+func QueueOfPosition(groupID string) (queue string, ok bool) {
+	return strings.CutSuffix(groupID, PositionSuffix)
+}
+
 // Commit describes a committed offset.
 type Commit struct {
 	// Millis is the coordinator's time of the commit.
@@ -37,6 +44,8 @@ type Queue struct {
 	DeadLetterTopic string `json:"dead_letter_topic,omitempty"`
 	// KeepsDeadJobs says that a job which dies without a dead-letter topic is kept for a re-drive.
 	KeepsDeadJobs bool `json:"keeps_dead_jobs,omitempty"`
+	// ListsAllDeadJobs says that the queue lists a dead job even if it has a dead-letter topic.
+	ListsAllDeadJobs bool `json:"lists_all_dead_jobs,omitempty"`
 	// Defaults is the name of a meta.QueueDefaults.
 	Defaults string `json:"defaults,omitempty"`
 }
@@ -48,14 +57,19 @@ type Counts struct {
 	BackedOff int64 `json:"backed_off"`
 	// DeadPending are dead records whose dead letter is not committed yet.
 	DeadPending int64 `json:"dead_pending"`
-	// Dead were rejected or exhausted, and Lost were removed by retention, since the last reset.
+	// Dead can be re-driven. Lost were removed by retention while they were unfinished, since the last reset.
 	Dead int64 `json:"dead"`
 	Lost int64 `json:"lost"`
+	// DeadRemoved were removed by retention while they were dead, since the last reset.
+	DeadRemoved int64 `json:"dead_removed"`
+	// DeadUnlisted is the part of Dead that only dead letters from below feature level 7 know.
+	DeadUnlisted int64 `json:"dead_unlisted,omitempty"`
 }
 
 // Add adds other to c.
 func (c *Counts) Add(other Counts) {
-	*c = Counts{c.Waiting + other.Waiting, c.InFlight + other.InFlight, c.BackedOff + other.BackedOff, c.DeadPending + other.DeadPending, c.Dead + other.Dead, c.Lost + other.Lost}
+	*c = Counts{c.Waiting + other.Waiting, c.InFlight + other.InFlight, c.BackedOff + other.BackedOff, c.DeadPending + other.DeadPending, c.Dead + other.Dead, c.Lost + other.Lost,
+		c.DeadRemoved + other.DeadRemoved, c.DeadUnlisted + other.DeadUnlisted}
 }
 
 // Partition describes a share group in one partition.
@@ -98,6 +112,8 @@ type Redriven struct {
 	Expired []int64 `json:"expired,omitempty"`
 	// Checked says that the records were compared with the checksums.
 	Checked bool `json:"checked,omitempty"`
+	// Skipped are the handled offsets that were not dead.
+	Skipped []int64 `json:"skipped,omitempty"`
 	// List is the result of Redrive.ListFrom.
 	List *share.DeadList `json:"list,omitempty"`
 }

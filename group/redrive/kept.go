@@ -14,8 +14,8 @@ import (
 	"ringlog/group/share"
 )
 
-// A queue without a dead-letter topic keeps its dead jobs itself, and forgets each in the write that re-drives it. Their
-// re-drive therefore needs no position: it lists them and sends their offsets back.
+// A queue forgets a dead job in the write that re-drives it. A re-drive therefore needs no position: it lists the jobs and
+// sends their offsets back.
 
 // Keeper gives a Job access to the dead jobs that its queue keeps. After an error, retry says that it may succeed later.
 type Keeper interface {
@@ -37,7 +37,8 @@ type DeadJobs struct {
 }
 
 // RunKept re-drives the dead jobs that the queue keeps, or those in a selection that is not nil, and adds them to the
-// tally. A dry run lists them in DeadJobs. An ErrRejected for one partition does not stop the others.
+// tally. It leaves out those that Run has re-driven. A dry run lists them all in DeadJobs. An ErrRejected for one partition
+// does not stop the others.
 func (j *Job) RunKept(ctx context.Context, keeper Keeper, partitions []SourcePartition, selection Selection) (rejected error) {
 	for _, p := range partitions {
 		r := keptRun{Job: j, SourcePartition: p, keeper: keeper, id: rand.Int64() | 1}
@@ -56,6 +57,11 @@ func (j *Job) RunKept(ctx context.Context, keeper Keeper, partitions []SourcePar
 			return err
 		}
 		rejected = cmp.Or(rejected, err)
+	}
+	for _, s := range selection {
+		if _, reached := j.outcomes[idOf(s)]; !reached && rejected == nil {
+			j.note(idOf(s), unlisted, true)
+		}
 	}
 	return rejected
 }
@@ -87,7 +93,7 @@ type keptRun struct {
 func (r *keptRun) run(ctx context.Context) error {
 	from, until := int64(0), int64(math.MaxInt64)
 	if r.selected != nil {
-		from = r.selected[0]
+		from, until = r.selected[0], min(r.selected[len(r.selected)-1], math.MaxInt64-1)+1
 	}
 	for from < until {
 		list, err := r.list(ctx, from)
@@ -95,12 +101,33 @@ func (r *keptRun) run(ctx context.Context) error {
 			return err
 		}
 		until = min(until, list.Next)
+		r.noteUnlisted(list, from)
 		if err := r.handle(ctx, r.wanted(list.Ranges, until)); err != nil || !list.More || len(list.Ranges) == 0 {
 			return err
 		}
 		from = list.Ranges[len(list.Ranges)-1].Last + 1
 	}
 	return nil
+}
+
+func (r *keptRun) idAt(offset int64) jobID { return jobID{r.Topic, r.Partition, offset} }
+
+// noteUnlisted records the selected offsets that a part of the list, which begins at from, shows not to be dead.
+func (r *keptRun) noteUnlisted(list share.DeadList, from int64) {
+	ranges := list.Ranges
+	for _, offset := range r.selected {
+		for len(ranges) > 0 && ranges[0].Last < offset {
+			ranges = ranges[1:]
+		}
+		switch {
+		case offset < from, len(ranges) > 0 && ranges[0].First <= offset, len(ranges) == 0 && list.More:
+		case offset < list.Start:
+			r.Expired++
+			r.note(r.idAt(offset), share.OutcomeRemoved, true)
+		case list.ExactFrom != nil && offset >= *list.ExactFrom:
+			r.note(r.idAt(offset), share.OutcomeNotDead, true)
+		}
+	}
 }
 
 func (r *keptRun) list(ctx context.Context, from int64) (share.DeadList, error) {
@@ -121,7 +148,7 @@ func (r *keptRun) wanted(ranges []share.DeadRange, until int64) (parts []share.D
 		}
 		for i, _ := slices.BinarySearch(r.selected, whole.First); i < len(r.selected) && r.selected[i] <= whole.Last; i++ {
 			one := whole
-			one.First, one.Last = r.selected[i], r.selected[i]
+			one.First, one.Last, one.Accepted = r.selected[i], r.selected[i], 0
 			parts = append(parts, one)
 		}
 	}
@@ -132,11 +159,11 @@ func (r *keptRun) handle(ctx context.Context, ranges []share.DeadRange) error {
 	if !r.Execute {
 		for _, dead := range ranges {
 			r.Job.DeadJobs = append(r.Job.DeadJobs, DeadJobs{r.SourcePartition, dead})
-			r.Redriven += dead.Last - dead.First + 1
+			r.preview(dead)
 		}
 		return nil
 	}
-	for offsets := range pagesOf(ranges) {
+	for offsets := range r.pagesOf(ranges) {
 		if err := r.revive(ctx, offsets); err != nil {
 			return err
 		}
@@ -144,8 +171,24 @@ func (r *keptRun) handle(ctx context.Context, ranges []share.DeadRange) error {
 	return nil
 }
 
-// pagesOf yields the offsets of ranges, up to PageLetters at a time.
-func pagesOf(ranges []share.DeadRange) iter.Seq[[]int64] {
+// preview counts the offsets of a range that would be re-driven, in addition to those of the letters.
+func (r *keptRun) preview(dead share.DeadRange) {
+	var lettered int64
+	for offset := dead.First; offset <= dead.Last && len(r.ran) > 0; offset++ {
+		if r.ran.has(r.idAt(offset)) {
+			lettered++
+		}
+	}
+	if lettered < dead.Jobs() { // a mixed range ends with its last letter
+		r.Redriven += dead.Last - dead.First + 1 - lettered
+	}
+	if r.selected != nil {
+		r.note(r.idAt(dead.First), share.OutcomeRedriven, true)
+	}
+}
+
+// pagesOf yields the offsets of ranges that have not run yet, up to PageLetters at a time.
+func (r *keptRun) pagesOf(ranges []share.DeadRange) iter.Seq[[]int64] {
 	return func(yield func([]int64) bool) {
 		var page []int64
 		for _, dead := range ranges {
@@ -156,7 +199,9 @@ func pagesOf(ranges []share.DeadRange) iter.Seq[[]int64] {
 					}
 					page = nil
 				}
-				page = append(page, offset)
+				if !r.ran.has(r.idAt(offset)) {
+					page = append(page, offset)
+				}
 			}
 		}
 		if len(page) > 0 {
@@ -178,6 +223,11 @@ func (r *keptRun) revive(ctx context.Context, offsets []int64) error {
 		}
 		if result.Handled == 0 {
 			if err != nil && !retry || time.Since(progressed) > r.Patience {
+				if err != nil && !errors.Is(err, ErrRejected) {
+					for _, offset := range offsets {
+						r.note(r.idAt(offset), share.OutcomeUnknown, r.selected != nil)
+					}
+				}
 				return cmp.Or(err, ErrQueueFull)
 			}
 			time.Sleep(retryPause)
@@ -186,6 +236,9 @@ func (r *keptRun) revive(ctx context.Context, offsets []int64) error {
 		r.Redriven += int64(result.Revived)
 		r.Expired += int64(len(result.Expired))
 		r.Duplicates += int64(result.Handled - result.Revived - len(result.Expired))
+		for i, offset := range offsets[:result.Handled] {
+			r.note(r.idAt(offset), result.Outcome(i, offset), r.selected != nil)
+		}
 		offsets, progressed = offsets[result.Handled:], time.Now()
 	}
 	return nil

@@ -1,5 +1,8 @@
-// Package redrive makes the source records of dead letters available to their queue again, for the command line and
-// the console. Two records keep a job from running twice:
+// Package redrive makes dead jobs available to their queue again, for the command line and the console. The queue's list
+// says which jobs are dead, and Job.RunKept needs nothing else.
+//
+// Job.Run reads dead letters. The queue checks each against its list, so a letter cannot run a job that is not dead. For
+// a letter whose record is gone, and below feature level 7, two other records keep a job from running twice:
 //
 //   - The position, an offset of the consumer group [PositionGroup], is the first letter that is not dealt with.
 //   - The marks of package share cover the letters after it: those selected out of order, and those of a run that has
@@ -53,6 +56,8 @@ type Letter struct {
 	Offset, Millis int64
 	// Source is zero for a record that is no dead letter.
 	Source share.Source
+	// Death is needed only by Adopt.
+	Death share.Letter
 	// Republish produces the letter's copy of an expired source. It may be nil.
 	Republish func(context.Context) error
 }
@@ -95,6 +100,9 @@ type Job struct {
 	// Unverified counts the letters that were matched to their source, or to the position, by offset alone: they have
 	// neither a checksum nor a copy, or the broker that would check them runs release 6d14751.
 	Unverified int64 `json:"unverified,omitempty"`
+
+	progress
+	adoption *adoption
 }
 
 // Tally counts what happened, or would happen, to dead jobs and the records of a dead-letter topic.
@@ -128,7 +136,8 @@ type run struct {
 }
 
 // Run fills in the tally. It takes the letters that exist now, so that a record that fails again does not loop.
-func (j *Job) Run(ctx context.Context, cluster Cluster) error {
+func (j *Job) Run(ctx context.Context, cluster Cluster) (err error) {
+	defer func() { j.lettersStopped = err != nil }()
 	positions, err := cluster.Positions(ctx)
 	if err != nil {
 		return err
@@ -291,6 +300,9 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 		}
 		r.Redriven += int64(result.Revived)
 		r.Duplicates += int64(result.Handled - result.Revived - len(result.Expired))
+		for i, l := range batch[:result.Handled] { // before any of them can stop the run
+			r.noteLetter(l, result.Outcome(i, l.Source.Offset), gone)
+		}
 		for _, l := range batch[:result.Handled] {
 			if slices.Contains(result.Expired, l.Source.Offset) {
 				if err := r.republish(ctx, l); err != nil {
@@ -311,6 +323,16 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 	}
 }
 
+// noteLetter records an outcome. gone says that the letter's topic was deleted.
+func (r *run) noteLetter(l Letter, outcome share.Outcome, gone bool) {
+	switch {
+	case r.adoption == nil:
+		r.note(idOf(l.Source), outcome, r.Selects != nil)
+	case outcome == share.OutcomeRemoved && !gone:
+		r.adoption.expired[partitionOf(l.Source)]++
+	}
+}
+
 // request also sends expired records, because the queue knows which of them were re-driven in time.
 func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (result share.Redriven, retry bool, err error) {
 	var offsets []int64
@@ -321,6 +343,12 @@ func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (
 	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held, Checksums: checksums, Run: r.id, Step: r.step}
 	if !r.Execute {
 		request.Offsets, request.Check = nil, offsets
+	}
+	if r.adoption != nil {
+		request.Adopt = new(share.Adoption)
+		for _, l := range batch {
+			request.Adopt.Letters = append(request.Adopt.Letters, l.Death)
+		}
 	}
 	if !gone { // an interrupt must not hide what was re-driven
 		result, retry, err = r.cluster.Revive(context.WithoutCancel(ctx), batch[0].Source.Topic, batch[0].Source.Partition, request)

@@ -51,6 +51,9 @@ func (w *world) failOver() {
 		w.Fatal(err)
 	}
 	restored.RestoreMarks(w.queue.Marks())
+	if err := restored.RestoreDead(w.queue.DeadPages()); err != nil {
+		w.Fatal(err)
+	}
 	restored.Configure(1, share.Settings{LockMillis: 1000, DeliveryLimit: 5, RecordLocks: w.recordLocks, DeadLetters: true})
 	w.queue = restored
 }
@@ -83,7 +86,8 @@ func (w *world) work(succeeds func(job int64) bool) {
 
 func (w *world) addLetter(job int64) {
 	w.now++
-	w.letters = append(w.letters, Letter{Offset: int64(len(w.letters)), Millis: w.now, Source: share.Source{Group: "g", Topic: "t", Offset: job}})
+	w.letters = append(w.letters, Letter{Offset: int64(len(w.letters)), Millis: w.now, Source: share.Source{Group: "g", Topic: "t", Offset: job},
+		Death: share.Letter{Offset: job, Count: 1, Cause: share.Rejected}})
 }
 
 func always(int64) bool { return true }

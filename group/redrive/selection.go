@@ -45,7 +45,7 @@ func (s Selection) Check(t Tally) error {
 		distinct[source] = true
 	}
 	if rest := int64(len(distinct)) - t.Redriven; rest > 0 || t.Expired > 0 { // two letters may name different records at one offset
-		return fmt.Errorf("%d re-driven; %d removed by retention or otherwise no longer in the log; %d already re-driven, passed over by --from or without a letter",
+		return fmt.Errorf("%d re-driven; %d removed by retention or otherwise no longer in the log; %d already re-driven or otherwise not dead",
 			t.Redriven, t.Expired, max(rest-t.Expired, 0))
 	}
 	return nil

@@ -1,6 +1,9 @@
 package share
 
-import "errors"
+import (
+	"errors"
+	"strconv"
+)
 
 // ErrReadersUnknown means that a broker cannot tell at present who may read a dead-letter topic.
 var ErrReadersUnknown = errors.New("this broker does not know the current ACLs")
@@ -59,6 +62,19 @@ type Letter struct {
 	Reason string
 }
 
+// LetterOf is the reverse of writing a letter's headers.
+func LetterOf(h LetterHeaders) Letter {
+	count, _ := strconv.ParseInt(h[HeaderCount], 10, 16)
+	l := Letter{Offset: h.Source().Offset, Count: int16(count), Cause: Rejected}
+	if h[HeaderCause] == Exhausted.String() {
+		l.Cause = Exhausted
+	}
+	if h[HeaderMessage] != l.Message() {
+		l.Reason = h[HeaderMessage]
+	}
+	return l
+}
+
 // Message returns the value of HeaderMessage: the worker's reason, or Kafka's text for the cause.
 func (l Letter) Message() string {
 	switch {
@@ -72,12 +88,17 @@ func (l Letter) Message() string {
 
 func (p *Partition) archive(r *run, cause Cause, reason string) {
 	p.marks.remove(r.first, r.last)
-	if p.dead += r.size(); cause == Rejected {
+	if cause == Rejected {
 		p.Counts.Rejected += r.size()
 	} else {
 		p.Counts.Exhausted += r.size()
 	}
 	r.state, r.holder, r.untilMillis, r.sequence, r.cause, r.reason = archiving, 0, 0, p.Touch(), cause, reason
+	if p.ledger.complete {
+		p.keepDead(r)
+	} else {
+		p.ledger.unlisted += r.size()
+	}
 	if !p.settings.DeadLetters {
 		p.finishDead(r)
 	}
@@ -85,8 +106,8 @@ func (p *Partition) archive(r *run, cause Cause, reason string) {
 
 // finishDead ends an archiving run that gets no dead letters.
 func (p *Partition) finishDead(r *run) {
-	if p.KeepDead {
-		p.keepDead(r)
+	if p.KeepDead && !p.ledger.complete {
+		p.listUnlisted(r)
 	}
 	r.state = finished
 	p.Touch()

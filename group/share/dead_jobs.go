@@ -9,36 +9,22 @@ import (
 	"sort"
 )
 
-// A queue without a dead-letter topic keeps its dead jobs: the offsets, attempts and reasons of finished records that a
-// re-drive can bring back. A job is kept until it is re-driven or its record leaves the log.
+// A queue lists its dead jobs: the offsets, attempts and reasons of the records that a re-drive can bring back. A job
+// joins the list when it dies, and leaves it when it is re-driven or its record leaves the log. The count of dead jobs is
+// the size of the list. dead_ledger.go covers the jobs that died before the list was complete.
 //
 // There can be far more of them than of unfinished records, so they are not in the snapshot. They are held in small
 // encoded pages, like the leaves of a B-tree, and a store has the snapshot and only the pages that have changed.
 //
-// At their limit the pages lose detail, but no job: the ranges of a page become one range with the cause Mixed. That
-// includes the jobs between them, which a re-drive then repeats.
+// At their limit the pages lose detail, but no job. They drop their reasons and are packed. As a last resort, the ranges
+// of a page become one range with the cause Mixed, which knows how many of its offsets are dead, but not which.
 
 const (
-	// deadPageBytesMax is the size above which a page is split. Neighbours that together have half of it are merged.
-	deadPageBytesMax = 2 << 10
 	// deadReasonBytesMax bounds the reasons of a share-partition. The oldest pages lose theirs first.
 	deadReasonBytesMax = 128 << 10
 	// deadBytesMax bounds the held bytes of a share-partition's pages.
 	deadBytesMax = 8 << 20
 )
-
-// DeadPage is the stored form of some dead jobs. In a list of changes, a page without Data was removed.
-type DeadPage struct {
-	ID int64 `json:"id"`
-	// Data is never modified. Its layout is in docs/internals/format/share.md.
-	Data []byte `json:"data,omitempty"`
-}
-
-// HeldBytes is about what the page takes in a coordinator's memory.
-func (page DeadPage) HeldBytes() int {
-	const overhead = 64
-	return overhead + len(page.Data)
-}
 
 // DeadRange describes the dead jobs from First to Last.
 type DeadRange struct {
@@ -48,7 +34,12 @@ type DeadRange struct {
 	Cause    string `json:"cause"`
 	// Reason is the worker's, if it gave one and that is still kept.
 	Reason string `json:"reason,omitempty"`
+	// Accepted is how many offsets of a mixed range are not dead.
+	Accepted int64 `json:"accepted,omitempty"`
 }
+
+// Jobs is the number of dead jobs in the range.
+func (r DeadRange) Jobs() int64 { return r.Last - r.First + 1 - r.Accepted }
 
 // DeadList is one part of a listing.
 type DeadList struct {
@@ -57,35 +48,10 @@ type DeadList struct {
 	More bool `json:"more,omitempty"`
 	// Next is the first offset that the queue has not begun.
 	Next int64 `json:"next"`
-}
-
-type deadPage struct {
-	DeadPage
-	first, last int64
-	jobs        int64
-	ranges      int
-	reasonBytes int
-}
-
-// gaps counts the offsets within the page that are not dead.
-func (page *deadPage) gaps() int64 { return page.last - page.first + 1 - page.jobs }
-
-func newDeadPage(id int64, runs []run) deadPage {
-	var w snapshotWriter
-	page := deadPage{first: runs[0].first, last: runs[len(runs)-1].last, ranges: len(runs)}
-	for i := range runs {
-		w.run(&runs[i])
-		page.jobs += runs[i].size()
-	}
-	page.DeadPage = DeadPage{id, w.bytes}
-	page.reasonBytes = w.reasonBytes
-	return page
-}
-
-// runs cannot fail, since a page is encoded here or checked when it is restored.
-func (page *deadPage) runs() []run {
-	r := snapshotReader{rest: page.Data}
-	return r.runs(math.MaxInt64)
+	// Start is the log start.
+	Start int64 `json:"start,omitempty"`
+	// ExactFrom, unless nil, is the offset from which a job is dead only if it is listed.
+	ExactFrom *int64 `json:"exact_from,omitempty"`
 }
 
 type deadChange struct {
@@ -95,8 +61,9 @@ type deadChange struct {
 
 type deadJobs struct {
 	// pages are ascending, disjoint and not empty.
-	pages       []deadPage
-	jobs        int64
+	pages []deadPage
+	// jobs is the sum of the pages, and first their lowest offset. RestoreMarks sets both without the pages.
+	jobs, first int64
 	reasonBytes int
 	// bytes is the sum of DeadPage.HeldBytes.
 	bytes  int
@@ -112,25 +79,52 @@ func (d *deadJobs) search(offset int64) int {
 	return sort.Search(len(d.pages), func(i int) bool { return d.pages[i].last >= offset })
 }
 
-func (d *deadJobs) has(offset int64) bool {
-	i := d.search(offset)
-	return i < len(d.pages) && slices.ContainsFunc(d.pages[i].runs(), func(r run) bool { return r.first <= offset && offset <= r.last })
+// finder returns a function that finds the range with an offset, or returns nil. It keeps the last page decoded, so
+// the list must not change while it is in use.
+func (d *deadJobs) finder() func(offset int64) *run {
+	var runs []run
+	decoded := -1
+	return func(offset int64) *run {
+		i := d.search(offset)
+		if i == len(d.pages) {
+			return nil
+		}
+		if i != decoded {
+			runs, decoded = d.pages[i].decode(), i
+		}
+		return runAt(runs, offset)
+	}
+}
+
+// runAt returns the one of ascending runs that has an offset, or nil.
+func runAt(runs []run, offset int64) *run {
+	i := sort.Search(len(runs), func(i int) bool { return runs[i].last >= offset })
+	if i == len(runs) || runs[i].first > offset {
+		return nil
+	}
+	return &runs[i]
+}
+
+// count adds a page to the totals, or with the sign -1 subtracts it.
+func (d *deadJobs) count(page *deadPage, sign int) {
+	d.jobs += int64(sign) * page.jobs
+	d.bytes += sign * page.HeldBytes()
+	d.reasonBytes += sign * page.reasonBytes
 }
 
 // replaceDeadPages puts runs in the place of the pages from i to j, j excluded.
-func (p *Partition) replaceDeadPages(i, j int, runs []run) {
+func (p *Partition) replaceDeadPages(i, j int, runs []run, pack bool) {
 	d := &p.kept
 	if d.changes == nil {
 		d.changes = map[int64]deadChange{}
 	}
 	sequence := p.Touch()
 	for _, page := range d.pages[i:j] {
-		d.jobs -= page.jobs
-		d.bytes -= page.HeldBytes()
-		d.reasonBytes -= page.reasonBytes
+		d.count(&page, -1)
 		d.changes[page.ID] = deadChange{nil, sequence}
+		pack = pack || page.packed()
 	}
-	pages := paginate(runs)
+	pages := paginate(runs, pack)
 	for n := range pages {
 		page := &pages[n]
 		if i+n < j {
@@ -139,86 +133,95 @@ func (p *Partition) replaceDeadPages(i, j int, runs []run) {
 			page.ID = d.nextID
 			d.nextID++
 		}
-		d.jobs += page.jobs
-		d.bytes += page.HeldBytes()
-		d.reasonBytes += page.reasonBytes
+		d.count(page, 1)
 		d.changes[page.ID] = deadChange{page.Data, sequence}
 	}
 	d.pages = slices.Replace(d.pages, i, j, pages...)
-}
-
-// paginate encodes runs as pages without ids.
-func paginate(runs []run) []deadPage {
-	if len(runs) == 0 {
-		return nil
+	if len(d.pages) > 0 {
+		d.first = d.pages[0].first
 	}
-	if page := newDeadPage(0, runs); len(page.Data) <= deadPageBytesMax {
-		return []deadPage{page}
-	}
-	half := len(runs) / 2
-	return append(paginate(runs[:half]), paginate(runs[half:])...)
 }
 
 // rewriteDeadPage replaces the runs of page i, and merges a small result with its neighbours.
-func (p *Partition) rewriteDeadPage(i int, runs []run) {
-	p.replaceDeadPages(i, i+1, runs)
+func (p *Partition) rewriteDeadPage(i int, runs []run, pack bool) {
+	p.replaceDeadPages(i, i+1, runs, pack)
 	for _, at := range [...]int{i, i - 1} {
-		pages := p.kept.pages
-		if at >= 0 && at+1 < len(pages) && len(pages[at].Data)+len(pages[at+1].Data) <= deadPageBytesMax/2 {
-			p.replaceDeadPages(at, at+2, joinRuns(pages[at].runs(), pages[at+1].runs()))
+		if at < 0 || at+1 >= len(p.kept.pages) {
+			continue
 		}
+		a, b := &p.kept.pages[at], &p.kept.pages[at+1]
+		if len(a.Data)+len(b.Data) > deadPageBytesMax/2 || a.ranges+b.ranges > deadPageRangesMax/2 || a.packed() != b.packed() {
+			continue
+		}
+		joined := joinRuns(a.decode(), b.decode())
+		if a.packed() && newDeadPage(0, joined, true).HeldBytes() >= a.HeldBytes()+b.HeldBytes() {
+			continue // together they cannot be packed as well
+		}
+		p.replaceDeadPages(at, at+2, joined, false)
 	}
 }
 
-func joinRuns(lists ...[]run) (joined []run) {
-	for _, runs := range lists {
-		for _, r := range runs {
-			joined = appendRun(joined, r)
-		}
-	}
-	return joined
-}
-
-// keepDead adds the records of an archiving run to the dead jobs.
+// keepDead adds the records of a run that has died to the list.
 func (p *Partition) keepDead(r *run) {
 	d := &p.kept
-	p.forgetDead(r.first, r.last) // a Mixed range can include unfinished jobs
-	added := []run{{r.first, r.last, attributes{state: archiving, count: r.count, cause: r.cause, reason: r.reason}}}
-	if len(d.pages) == 0 {
-		p.replaceDeadPages(0, 0, added)
+	added := run{r.first, r.last, attributes{state: archiving, count: r.count, cause: r.cause, reason: r.reason}}
+	if n := len(d.pages); n == 0 || d.pages[n-1].last < r.first && d.pages[n-1].packed() { // that one is slow to rewrite
+		p.replaceDeadPages(n, n, []run{added}, false)
 		return
 	}
-	i := min(d.search(r.first), len(d.pages)-1)
-	runs := d.pages[i].runs()
-	at := sort.Search(len(runs), func(n int) bool { return runs[n].first > r.first })
-	p.rewriteDeadPage(i, joinRuns(runs[:at], added, runs[at:]))
+	for added.first <= r.last {
+		i := min(d.search(added.first), len(d.pages)-1)
+		runs := d.pages[i].decode()
+		at := sort.Search(len(runs), func(n int) bool { return runs[n].last >= added.first })
+		if at < len(runs) && runs[at].first <= added.first { // a Mixed range can include unfinished jobs
+			added.last = min(r.last, runs[at].last)
+			runs[at].untilMillis = max(runs[at].accepted()-added.size(), 0)
+		} else {
+			added.last = r.last
+			if at < len(runs) {
+				added.last = min(r.last, runs[at].first-1)
+			}
+			runs = joinRuns(runs[:at], []run{added}, runs[at:])
+		}
+		p.rewriteDeadPage(i, runs, false)
+		added.first = added.last + 1
+	}
 	p.LimitDead(deadBytesMax)
 }
 
-// LimitDead shrinks the pages to that many held bytes, or to one range each. It drops the oldest reasons first, and then
-// turns pages into Mixed ranges.
+// LimitDead shrinks the pages to that many held bytes, or to one range each. It drops the oldest reasons first, then
+// packs pages, and then turns them into Mixed ranges.
 func (p *Partition) LimitDead(bytesMax int) {
 	d := &p.kept
 	for d.reasonBytes > deadReasonBytesMax || d.reasonBytes > 0 && d.bytes > bytesMax {
 		i := slices.IndexFunc(d.pages, func(page deadPage) bool { return page.reasonBytes > 0 })
-		runs := d.pages[i].runs()
+		runs := d.pages[i].decode()
 		for n := range runs {
 			runs[n].reason = ""
 		}
-		p.rewriteDeadPage(i, joinRuns(runs))
+		p.rewriteDeadPage(i, joinRuns(runs), false)
 	}
 	for d.bytes > bytesMax {
+		if i := slices.IndexFunc(d.pages, func(page deadPage) bool { return !page.packTried }); i >= 0 && p.ledger.complete {
+			p.rewriteDeadPage(i, d.pages[i].decode(), true)
+			continue
+		}
 		i := d.densestPage()
 		if i < 0 {
 			return
 		}
-		page := d.pages[i]
+		page := &d.pages[i]
 		d.mixedIn += page.gaps()
-		p.rewriteDeadPage(i, []run{{first: page.first, last: page.last}})
+		mixed := run{first: page.first, last: page.last}
+		if p.ledger.complete {
+			mixed.untilMillis = mixed.size() - page.jobs
+			p.ledger.exactFrom = max(p.ledger.exactFrom, page.last+1)
+		}
+		p.rewriteDeadPage(i, []run{mixed}, false)
 	}
 }
 
-// densestPage returns the index of the page whose merging adds the fewest offsets for each range that it saves, or -1.
+// densestPage returns the index of the page whose merging adds the fewest offsets for each byte that it saves, or -1.
 func (d *deadJobs) densestPage() int {
 	best, lowest := -1, math.Inf(1)
 	for i := range d.pages {
@@ -226,7 +229,7 @@ func (d *deadJobs) densestPage() int {
 		if page.ranges == 1 {
 			continue
 		}
-		if cost := float64(page.gaps()) / float64(page.ranges-1); cost < lowest {
+		if cost := float64(page.gaps()) / float64(len(page.Data)); cost < lowest {
 			best, lowest = i, cost
 		}
 	}
@@ -240,41 +243,66 @@ func (p *Partition) TakeMixedIn() int64 {
 	return added
 }
 
-// forgetDead removes the dead jobs from first to last.
-func (p *Partition) forgetDead(first, last int64) {
+// editDead passes each page that overlaps one of the ascending holes to edit, together with the holes from there on. It
+// returns by how many jobs the list has shrunk.
+func (p *Partition) editDead(holes []Hole, edit func([]run, []Hole) []run) int64 {
 	d := &p.kept
-	for first <= last {
-		i := d.search(first)
-		if i == len(d.pages) || d.pages[i].first > last {
-			return
+	before := d.jobs
+	for len(holes) > 0 {
+		i := d.search(holes[0].First)
+		if i == len(d.pages) {
+			break
 		}
-		var rest []run
-		for _, r := range d.pages[i].runs() {
-			if r.first < first {
-				rest = append(rest, run{r.first, min(r.last, first-1), r.attributes})
+		last := d.pages[i].last
+		if d.pages[i].first <= holes[0].Last {
+			runs := d.pages[i].decode()
+			if edited := edit(slices.Clone(runs), holes); !slices.Equal(edited, runs) {
+				p.rewriteDeadPage(i, edited, false)
 			}
-			if r.last > last {
-				rest = append(rest, run{max(r.first, last+1), r.last, r.attributes})
-			}
+		} else {
+			last = holes[0].Last
 		}
-		first = d.pages[i].last + 1
-		p.rewriteDeadPage(i, rest)
+		for len(holes) > 0 && holes[0].Last <= last {
+			holes = holes[1:]
+		}
+		if len(holes) > 0 {
+			holes[0].First = max(holes[0].First, last+1)
+		}
 	}
+	return before - d.jobs
+}
+
+// forgetDead removes the dead jobs in ascending holes, which it may modify, and returns their number.
+func (p *Partition) forgetDead(holes ...Hole) int64 {
+	return p.editDead(holes, func(runs []run, holes []Hole) []run { return without(runs, holes, false) })
+}
+
+// forgetLettered removes single offsets that their dead letters prove to be dead. A Mixed range is not cut, but has one
+// dead job less for each, so that it ends with its last letter and none of its accepted jobs runs again.
+func (p *Partition) forgetLettered(offsets []Hole) {
+	p.editDead(offsets, func(runs []run, offsets []Hole) []run {
+		for _, h := range offsets {
+			if r := runAt(runs, h.First); r != nil && r.cause == Mixed {
+				r.untilMillis++
+			}
+		}
+		return without(slices.DeleteFunc(runs, func(r run) bool { return r.untilMillis >= r.size() }), offsets, true)
+	})
 }
 
 // ListDead returns up to limit ranges of the dead jobs from an offset on.
 func (p *Partition) ListDead(from int64, limit int) DeadList {
 	list := DeadList{Next: p.next}
+	if p.ledger.complete {
+		list.ExactFrom = new(p.ledger.exactFrom)
+	}
 	for _, page := range p.kept.pages[p.kept.search(from):] {
-		for _, r := range page.runs() {
-			if r.last < from {
-				continue
-			}
+		for _, r := range without(page.decode(), []Hole{{0, from - 1}}, false) {
 			if len(list.Ranges) == limit {
 				list.More = true
 				return list
 			}
-			list.Ranges = append(list.Ranges, DeadRange{max(r.first, from), r.last, r.count, r.cause.String(), r.reason})
+			list.Ranges = append(list.Ranges, DeadRange{r.first, r.last, r.count, r.cause.String(), r.reason, r.accepted()})
 		}
 	}
 	return list
@@ -299,23 +327,25 @@ func (p *Partition) DeadChanges() (pages []DeadPage) {
 	return pages
 }
 
-// RestoreDead takes the stored pages, in any order. It drops the jobs that the queue has yet to finish, as after a reset.
+// RestoreDead takes the stored pages, in any order, after RestoreMarks. It drops the jobs that the queue has yet to
+// run, as after a reset.
 func (p *Partition) RestoreDead(stored []DeadPage) error {
 	var d deadJobs
 	for _, page := range stored {
-		r := snapshotReader{rest: page.Data}
-		runs := r.runs(math.MaxInt64)
-		if r.failed || len(runs) == 0 {
+		runs := page.decode()
+		if len(runs) == 0 {
 			return fmt.Errorf("%w: page %d of its dead jobs is malformed", ErrSnapshot, page.ID)
 		}
-		restored := newDeadPage(page.ID, runs)
+		restored := newDeadPage(page.ID, runs, page.packed())
 		d.pages = append(d.pages, restored)
-		d.jobs += restored.jobs
-		d.bytes += restored.HeldBytes()
-		d.reasonBytes += restored.reasonBytes
+		d.count(&restored, 1)
 		d.nextID = max(d.nextID, page.ID+1)
 	}
 	slices.SortFunc(d.pages, func(a, b deadPage) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.ID, b.ID)) })
+	if len(d.pages) > 0 {
+		d.first = d.pages[0].first
+	}
+	counted, listed := p.deadCount(), p.kept.jobs
 	p.kept = d
 	for i := 1; i < len(d.pages); i++ {
 		if d.pages[i].first <= d.pages[i-1].last {
@@ -323,11 +353,18 @@ func (p *Partition) RestoreDead(stored []DeadPage) error {
 			break
 		}
 	}
-	p.forgetDead(p.next, math.MaxInt64)
-	for _, r := range p.runs {
-		p.forgetDead(r.first, r.last)
+	p.ledger.unlisted = max(counted-p.kept.jobs, 0)
+	if p.kept.jobs < listed { // pages were lost or withheld
+		p.ledger.exactFrom = p.next
 	}
-	p.dead = max(p.dead, p.kept.jobs)
+	p.forgetDead(Hole{p.next, math.MaxInt64})
+	var unfinished []Hole
+	for _, r := range p.runs {
+		if r.state != archiving || !p.ledger.complete {
+			unfinished = append(unfinished, Hole{r.first, r.last})
+		}
+	}
+	p.editDead(unfinished, func(runs []run, holes []Hole) []run { return without(runs, holes, true) })
 	return nil
 }
 
@@ -335,16 +372,16 @@ func (p *Partition) RestoreDead(stored []DeadPage) error {
 func (p *Partition) rebuildDeadPages() {
 	var all, disjoint []run
 	for _, page := range p.kept.pages {
-		all = append(all, page.runs()...)
+		all = append(all, page.decode()...)
 	}
 	slices.SortStableFunc(all, func(a, b run) int { return cmp.Compare(a.first, b.first) })
 	var end int64
 	for _, r := range all {
 		if r.last >= end {
 			r.first = max(r.first, end)
-			disjoint = appendRun(disjoint, r)
+			disjoint = append(disjoint, r)
 			end = r.last + 1
 		}
 	}
-	p.replaceDeadPages(0, len(p.kept.pages), disjoint)
+	p.replaceDeadPages(0, len(p.kept.pages), joinRuns(disjoint), false)
 }

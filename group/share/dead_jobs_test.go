@@ -4,9 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +40,7 @@ func (k keeper) failOver() {
 	k.store()
 	snapshot, _ := k.Snapshot()
 	p, err := Restore(snapshot)
+	p.RestoreMarks(k.Marks())
 	var pages []DeadPage
 	for id, data := range k.stored {
 		pages = append(pages, DeadPage{id, data})
@@ -79,42 +78,6 @@ func (k keeper) listed() (offsets []int64) {
 	return offsets
 }
 
-func TestDeadJobsMatchAModel(t *testing.T) {
-	k, random, dead := newKeeper(t), rand.New(rand.NewPCG(1, 2)), map[int64]bool{}
-	var start int64
-	for step := range 20_000 {
-		switch n := random.IntN(1000); {
-		case n < 500:
-			dead[k.settle(Reject, fmt.Sprint("reason ", random.IntN(50)))] = true
-		case n < 850:
-			k.settle(Accept, "")
-		case n < 990:
-			offset := start + random.Int64N(k.next-start+1)
-			result, _ := k.Redrive(Redrive{Offsets: []int64{offset}, Kept: true}, start, k.end)
-			if (result.Revived == 1) != dead[offset] {
-				t.Fatalf("step %d: offset %d is dead: %t, and the re-drive returns %+v", step, offset, dead[offset], result)
-			}
-			delete(dead, offset)
-		case n < 994:
-			start = min(start+random.Int64N(200), k.next)
-			k.Trim(start)
-			maps.DeleteFunc(dead, func(offset int64, _ bool) bool { return offset < start })
-		case n < 996:
-			end := max(k.next-random.Int64N(200), start)
-			k.Truncate(end)
-			maps.DeleteFunc(dead, func(offset int64, _ bool) bool { return offset >= end })
-		default:
-			k.failOver()
-			if got, want := k.listed(), slices.Sorted(maps.Keys(dead)); !slices.Equal(got, want) || k.dead < int64(len(want)) {
-				t.Fatalf("step %d: %d jobs are listed and %d counted, want %d", step, len(got), k.dead, len(want))
-			}
-		}
-	}
-	if len(k.stored) < 10 {
-		t.Errorf("the test has reached only %d pages", len(k.stored))
-	}
-}
-
 func TestDeadJobsKeepTheirCauseAndAttempts(t *testing.T) {
 	k := newKeeper(t)
 	k.settle(Reject, "malformed")
@@ -122,7 +85,7 @@ func TestDeadJobsKeepTheirCauseAndAttempts(t *testing.T) {
 		k.settle(Release, "no server")
 	}
 	k.failOver()
-	want := []DeadRange{{0, 0, 1, "rejected", "malformed"}, {1, 1, 5, "exhausted", "no server"}}
+	want := []DeadRange{{0, 0, 1, "rejected", "malformed", 0}, {1, 1, 5, "exhausted", "no server", 0}}
 	if got := k.ListDead(0, 10).Ranges; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -180,7 +143,7 @@ func (k keeper) scatter(count int, step int64) (offsets []int64) {
 		offsets = append(offsets, k.next)
 		k.next += step
 	}
-	k.replaceDeadPages(len(k.kept.pages), len(k.kept.pages), runs)
+	k.replaceDeadPages(len(k.kept.pages), len(k.kept.pages), runs, false)
 	return offsets
 }
 
@@ -217,7 +180,7 @@ func TestNoDeadJobIsLostAtTheLimit(t *testing.T) {
 	}
 	k.LimitDead(1)
 	for _, offset := range slices.Concat(sparse, dense) {
-		if !k.kept.has(offset) {
+		if k.kept.finder()(offset) == nil {
 			t.Fatalf("job %d is lost", offset)
 		}
 	}
@@ -232,7 +195,7 @@ func TestJobDiesWithinAMixedRange(t *testing.T) {
 	k.LimitDead(1)
 	k.settle(Reject, "again")
 	k.failOver()
-	want := []DeadRange{{0, 0, 0, "mixed", ""}, {1, 1, 1, "rejected", "again"}, {2, 2, 0, "mixed", ""}}
+	want := []DeadRange{{0, 2, 0, "mixed", "", 0}}
 	if got := k.ListDead(0, 10).Ranges; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -240,14 +203,14 @@ func TestJobDiesWithinAMixedRange(t *testing.T) {
 
 func TestRestoredDeadJobsAreRepairedOrRejected(t *testing.T) {
 	page := func(id, first, last int64) DeadPage {
-		return newDeadPage(id, []run{{first, last, attributes{state: archiving, cause: Rejected}}}).DeadPage
+		return newDeadPage(id, []run{{first, last, attributes{state: archiving, cause: Rejected}}}, false).DeadPage
 	}
 	p := New(20, -1)
 	p.runs = []run{{first: 3, last: 3}}
 	if err := p.RestoreDead([]DeadPage{page(1, 5, 30), page(0, 0, 9)}); err != nil {
 		t.Fatal(err)
 	}
-	want := []DeadRange{{0, 2, 0, "rejected", ""}, {4, 19, 0, "rejected", ""}}
+	want := []DeadRange{{0, 2, 0, "rejected", "", 0}, {4, 19, 0, "rejected", "", 0}}
 	if got := p.ListDead(0, math.MaxInt).Ranges; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}

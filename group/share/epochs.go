@@ -100,15 +100,20 @@ func (p *Partition) Rejoin(end int64, epochBefore func(offset int64) (int32, err
 	return nil
 }
 
-// MarksAfterReset returns the result of Marks without the epochs, which belong to the earlier position.
-func MarksAfterReset(encoded []byte) []byte {
-	p := New(0, -1)
-	p.RestoreMarks(encoded)
-	return p.Marks()
+// Reset returns a share-partition that starts at offset, as New does. Of an earlier state it keeps the re-drive marks and
+// the dead jobs before offset. A reset is the remedy for unreadable pages, so it drops them.
+func Reset(offset int64, epoch int32, marks []byte, dead []DeadPage) *Partition {
+	p := New(offset, -1) // without an epoch, those of the earlier position are not restored
+	p.RestoreMarks(marks)
+	if p.RestoreDead(dead) != nil {
+		_ = p.RestoreDead(nil) // cannot fail
+	}
+	p.epoch, p.ledger.unlisted, p.ledger.removed = epoch, 0, 0
+	return p
 }
 
 func (p *Partition) appendEpochs(encoded []byte) []byte {
-	if len(p.epochs) > 0 {
+	if len(p.epochs)+len(p.receipts) > 0 || p.ledger.complete {
 		encoded = binary.AppendVarint(encoded, int64(len(p.epochs)))
 	}
 	for _, e := range p.epochs {

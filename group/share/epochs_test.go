@@ -124,8 +124,7 @@ func TestEpochsFormat(t *testing.T) {
 	if got := hex.EncodeToString(stored); got != "000004023c0614" {
 		t.Errorf("stored as %s", got)
 	}
-	reset := New(500, 3)
-	if reset.RestoreMarks(MarksAfterReset(stored)); reset.epochs != nil {
+	if reset := Reset(500, 3, stored, nil); reset.epochs != nil {
 		t.Errorf("after a reset: %v", reset.epochs)
 	}
 	if p.Truncate(20); !slices.Equal(p.epochs, []epochStart{{1, 0}}) {

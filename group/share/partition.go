@@ -12,7 +12,7 @@ type Partition struct {
 	Counts Counts
 	// Unused are disjoint ranges that never had records. They do not count as lost, and are not stored.
 	Unused []Hole
-	// KeepDead says that the records which die without Settings.DeadLetters are kept as dead jobs.
+	// KeepDead says that the records which die without Settings.DeadLetters are kept as dead jobs. CompleteDeadList implies it.
 	KeepDead bool
 
 	settings Settings
@@ -24,12 +24,13 @@ type Partition struct {
 	// runs are the unfinished offsets below next, ascending; unfinished is their number.
 	runs       []run
 	unfinished int64
-	dead, lost int64
+	lost       int64
 	// occupied are the holders of records on their last attempt.
 	occupied []Holder
 	marks    marks
 	receipts receipts
 	kept     deadJobs
+	ledger   deadLedger
 
 	sequence, committed uint64
 	// nowMillis is the time of the last Tick. No lock expires and no run becomes due before wakeMillis.
@@ -139,7 +140,7 @@ func (p *Partition) Trim(start int64) {
 	for len(p.marks.recent) > 0 && p.marks.recent[0] < start {
 		p.marks.recent = p.marks.recent[1:]
 	}
-	p.forgetDead(0, start-1)
+	p.trimDead(start)
 	if p.Start() >= start {
 		return
 	}
@@ -167,7 +168,8 @@ func (p *Partition) Truncate(end int64) {
 		return
 	}
 	p.marks.remove(end, math.MaxInt64)
-	p.forgetDead(end, math.MaxInt64)
+	p.forgetDead(Hole{end, math.MaxInt64})
+	p.ledger.exactFrom = min(p.ledger.exactFrom, end)
 	for len(p.epochs) > 0 && p.epochs[len(p.epochs)-1].offset >= end {
 		p.epochs = p.epochs[:len(p.epochs)-1]
 	}
@@ -187,6 +189,8 @@ type Status struct {
 	Start                                     int64
 	Waiting, InFlight, BackedOff, DeadPending int64
 	Dead, Lost                                int64
+	// DeadUnlisted is the part of Dead that only dead letters know. DeadRemoved are dead jobs whose records have left the log.
+	DeadUnlisted, DeadRemoved int64
 }
 
 // Lag is the number of unfinished offsets.
@@ -194,7 +198,8 @@ func (s Status) Lag() int64 { return s.Waiting + s.InFlight + s.BackedOff + s.De
 
 // Status counts the unfinished offsets of a log that ends at end.
 func (p *Partition) Status(nowMillis, end int64) Status {
-	s := Status{Start: p.Start(), Waiting: max(end-p.next, 0), Dead: p.dead, Lost: p.lost}
+	s := Status{Start: p.Start(), Waiting: max(end-p.next, 0), Dead: p.deadCount(), Lost: p.lost}
+	s.DeadUnlisted, s.DeadRemoved = p.ledger.unlisted, p.ledger.removed
 	for i := range p.runs {
 		switch r := &p.runs[i]; {
 		case r.state == acquired:

@@ -19,6 +19,8 @@ type Progress struct {
 	Pinned []int64 `json:"pinned,omitempty"`
 	// DeadPages has the dead jobs. Those from Next on do not count.
 	DeadPages []DeadPage `json:"dead_pages,omitempty"`
+	// DeadList is nil unless every dead job is listed.
+	DeadList *DeadProgress `json:"dead_list,omitempty"`
 }
 
 // Jobs is a range of unfinished offsets, including Last.
@@ -31,8 +33,8 @@ type Jobs struct {
 
 // Progress exports a restored state. A record that waits for its dead letter counts as unfinished.
 func (p *Partition) Progress() Progress {
-	g := Progress{Next: p.next, Dead: max(p.dead-p.Status(0, 0).DeadPending, 0), Lost: p.lost, Recent: p.marks.recent, Pinned: p.marks.pinned}
-	g.DeadPages = p.DeadPages()
+	g := Progress{Next: p.next, Lost: p.lost, Recent: p.marks.recent, Pinned: p.marks.pinned}
+	p.exportDead(&g)
 	for _, r := range p.runs {
 		g.Unfinished = append(g.Unfinished, Jobs{r.first, r.last, r.count, r.untilMillis})
 	}
@@ -42,7 +44,7 @@ func (p *Partition) Progress() Progress {
 // Partition imports the progress. epoch is the leader epoch of the record before Next, or -1.
 func (g Progress) Partition(epoch int32) (*Partition, error) {
 	p := New(g.Next, epoch)
-	p.dead, p.lost, p.marks = g.Dead, g.Lost, marks{slices.Clone(g.Recent), slices.Clone(g.Pinned)}
+	p.lost, p.marks = g.Lost, marks{slices.Clone(g.Recent), slices.Clone(g.Pinned)}
 	valid, end := min(g.Next, g.Dead, g.Lost) >= 0 && len(g.Recent) <= RecentMarksMax && len(g.Pinned) <= pinnedMarksMax, int64(0)
 	for _, j := range g.Unfinished {
 		valid, end = valid && end <= j.First && j.First <= j.Last && j.Last < g.Next && j.Failures >= 0, j.Last+1
@@ -52,7 +54,7 @@ func (g Progress) Partition(epoch int32) (*Partition, error) {
 		return nil, fmt.Errorf("%w: its offsets or counts are out of range", ErrSnapshot)
 	}
 	p.compact()
-	if err := p.RestoreDead(g.DeadPages); err != nil {
+	if err := p.importDead(&g); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -61,7 +63,7 @@ func (g Progress) Partition(epoch int32) (*Partition, error) {
 // Within returns the progress for a log that ends at end, with at least one delivery left for every job.
 func (g Progress) Within(end int64, deliveryLimit int16) Progress {
 	beyond := func(offset int64) bool { return offset >= end }
-	capped := Progress{Next: min(g.Next, end), Dead: g.Dead, Lost: g.Lost, DeadPages: g.DeadPages,
+	capped := Progress{Next: min(g.Next, end), Dead: g.Dead, Lost: g.Lost, DeadPages: g.DeadPages, DeadList: g.DeadList,
 		Recent: slices.DeleteFunc(slices.Clone(g.Recent), beyond), Pinned: slices.DeleteFunc(slices.Clone(g.Pinned), beyond)}
 	for _, j := range g.Unfinished {
 		if j.First < end {

@@ -31,8 +31,9 @@ func (rs receipts) replay(r Redrive) (result Redriven, found bool) {
 // withLosses adds to the first result of r the records that the log has lost since, as in the failover that also lost
 // the response. Their letters may have the only copies, so the caller must not pass them as re-driven.
 func (p *Partition) withLosses(first Redriven, r Redrive, start, end int64) Redriven {
+	find := p.kept.finder()
 	for _, offset := range r.Offsets[:min(first.Handled, len(r.Offsets))] {
-		if _, expired := p.classify(r, offset, start, end); expired && !slices.Contains(first.Expired, offset) {
+		if _, expired := p.classify(r, offset, find(offset), start, end); expired && !slices.Contains(first.Expired, offset) {
 			first.Expired, first.Revived = append(slices.Clip(first.Expired), offset), max(first.Revived-1, 0)
 		}
 	}
@@ -48,11 +49,8 @@ func (rs *receipts) add(r Redrive, result Redriven) {
 
 // appendReceipts follows appendEpochs.
 func (p *Partition) appendReceipts(encoded []byte) []byte {
-	if len(p.receipts) == 0 {
+	if len(p.receipts) == 0 && !p.ledger.complete {
 		return encoded
-	}
-	if len(p.epochs) == 0 {
-		encoded = binary.AppendVarint(encoded, 0)
 	}
 	encoded = binary.AppendVarint(encoded, int64(len(p.receipts)))
 	for _, c := range p.receipts {
@@ -69,7 +67,7 @@ func (p *Partition) appendReceipts(encoded []byte) []byte {
 }
 
 // restoreReceipts starts at the list of epochs.
-func (p *Partition) restoreReceipts(r snapshotReader) {
+func (p *Partition) restoreReceipts(r *snapshotReader) {
 	number := func() int64 { return r.number(math.MinInt64, math.MaxInt64) }
 	count := func() int { return int(r.number(0, RecentMarksMax)) }
 	for range 2 * r.number(0, epochsMax) {

@@ -19,7 +19,7 @@ type Redrive struct {
 	Offsets []int64
 	// Check replaces Offsets in a dry run. A release that does not know the field thus changes nothing.
 	Check []int64 `json:",omitempty"`
-	// Once leaves out the records that were re-driven before and have not died since.
+	// Once is for the offsets of dead letters. It leaves out those that are no longer dead.
 	Once bool `json:",omitempty"`
 	// Kept leaves out the records that are not among the dead jobs.
 	Kept bool `json:",omitempty"`
@@ -34,6 +34,12 @@ type Redrive struct {
 	Run, Step int64 `json:",omitempty"`
 	// Found is set by the leader: the checksums of the records that its log has at the offsets, or 0 where it has none.
 	Found map[int64]uint32 `json:"-"`
+	// Unreadable is set by the leader if a record that it has not found may only be corrupt.
+	Unreadable bool `json:"-"`
+	// LettersStuck is set by the leader while it cannot write dead letters.
+	LettersStuck bool `json:"-"`
+	// Adopt, unless nil, makes the request an Adoption.
+	Adopt *Adoption `json:",omitempty"`
 }
 
 // Redriven is the result of Redrive.
@@ -48,14 +54,50 @@ type Redriven struct {
 	Repeated []int64 `json:",omitempty"`
 	// Checked says that the records were compared with Redrive.Checksums.
 	Checked bool `json:",omitempty"`
+	// Skipped are those that were neither revived nor have expired. Release 0.9.0 and a stored receipt lack them.
+	Skipped []int64 `json:",omitempty"`
+}
+
+// Outcome is what a re-drive has done with one job.
+type Outcome string
+
+// The outcomes.
+const (
+	OutcomeRedriven Outcome = "redriven"
+	// OutcomeNotDead is unfinished, done or was re-driven before.
+	OutcomeNotDead Outcome = "not_dead"
+	// OutcomeRemoved has lost its record.
+	OutcomeRemoved Outcome = "removed"
+	// OutcomeNotReached comes after the point at which the re-drive stopped.
+	OutcomeNotReached Outcome = "not_reached"
+	// OutcomeUnknown may have been re-driven.
+	OutcomeUnknown Outcome = "unknown"
+)
+
+// Outcome returns what has happened to the offset at index i of the request.
+func (r Redriven) Outcome(i int, offset int64) Outcome {
+	switch {
+	case i >= r.Handled:
+		return OutcomeNotReached
+	case slices.Contains(r.Expired, offset):
+		return OutcomeRemoved
+	case r.Revived == 0 || slices.Contains(r.Skipped, offset):
+		return OutcomeNotDead
+	case r.Revived+len(r.Expired)+len(r.Skipped) < r.Handled:
+		return OutcomeUnknown
+	}
+	return OutcomeRedriven
 }
 
 // Redrive makes finished offsets available with a delivery count of 0. The log holds the offsets from start to end,
-// end excluded. It stops at an offset whose dead letter is pending, and when Settings.RecordLocks records are waiting.
+// end excluded. It stops at an offset whose dead letter is being written, and when Settings.RecordLocks records are waiting.
 // Locked records have as much room again, so that busy workers cannot keep a re-drive out. A dry run does not stop.
 func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, sequence uint64) {
 	p.Trim(start)
 	result.Checked = r.Found != nil && len(r.Checksums) > 0
+	if r.Adopt != nil {
+		return p.adopt(r, start, end), p.Touch()
+	}
 	offsets, execute := r.Offsets, len(r.Check) == 0
 	if !execute {
 		offsets = r.Check
@@ -64,58 +106,87 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 		return p.withLosses(first, r, start, end), p.Touch() // the first may not be durable yet
 	}
 	room := p.room() + min(p.Status(p.nowMillis, 0).InFlight, p.settings.RecordLocks)
-	var wereDead int64
+	find := p.kept.finder()
+	var revived, removed []Hole
+	var added int64
 	for _, offset := range offsets {
-		i := p.search(offset)
-		unfinished := i < len(p.runs) && p.runs[i].first <= offset
-		dying := unfinished && p.runs[i].state == archiving
-		repeated, expired := p.classify(r, offset, start, end)
-		revive := !expired && !repeated && (dying || !unfinished && offset < p.next)
-		if execute && revive && (dying || int64(result.Revived) >= room) {
+		listed, unfinished := find(offset), runAt(p.runs, offset)
+		repeated, expired := p.classify(r, offset, listed, start, end)
+		dying := unfinished != nil && unfinished.state == archiving
+		revive := !expired && !repeated && (dying || unfinished == nil && offset < p.next)
+		if execute && revive && (dying && !(r.LettersStuck && p.ledger.complete) || !dying && added >= room) {
 			break
 		}
-		if result.Handled++; expired {
+		result.Handled++
+		switch {
+		case expired:
 			result.Expired = append(result.Expired, offset)
-		} else if revive {
+			if found, read := r.Found[offset]; read && found == 0 && !r.Unreadable {
+				removed = append(removed, Hole{offset, offset})
+			}
+			continue
+		case revive:
 			result.Revived++
-		} else if repeated && r.List && !execute {
-			result.Repeated = append(result.Repeated, offset)
+		default:
+			result.Skipped = append(result.Skipped, offset)
+			if repeated && r.List && !execute {
+				result.Repeated = append(result.Repeated, offset)
+			}
 		}
 		if execute && revive {
-			if !p.marks.has(offset) { // otherwise its first re-drive has taken it off the count
-				wereDead++
+			if listed == nil && !p.ledger.isExactAt(offset) && !p.marks.has(offset) { // its first re-drive has taken a marked job off the count
+				p.ledger.unlisted = max(p.ledger.unlisted-1, 0)
 			}
-			p.forgetDead(offset, offset)
-			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})
+			if !dying {
+				added++
+			}
+			i, j := p.isolate(offset, offset) // a job that is no longer dead needs no letter
+			p.runs = slices.Replace(p.runs, i, j, run{offset, offset, attributes{sequence: p.sequence + 1}})
 		}
-		if execute && !expired && offset < p.next {
-			p.marks.add(offset, r.Pin || offset < start) // Trim would drop it before the caller has saved its position
+		if revive || r.Kept && listed != nil && !dying { // a Mixed range can include unfinished jobs
+			revived = append(revived, Hole{offset, offset})
+		}
+		if execute && offset < p.next && (revive || !r.Kept) {
+			// Trim would drop a recent mark before a run has saved a position after the job's letter.
+			p.marks.add(offset, r.Pin || offset < start || r.Kept && p.settings.DeadLetters)
 		}
 	}
 	if !execute {
 		return result, 0
 	}
+	if r.Once && p.ledger.complete {
+		p.forgetLettered(revived)
+	} else {
+		p.forgetDead(revived...)
+	}
+	p.countRemoved(p.forgetDead(removed...))
 	p.receipts.add(r, result)
-	p.dead = max(p.dead-wereDead, p.kept.jobs)
 	p.Counts.Redriven += int64(result.Revived)
 	p.compact()
 	return result, p.Touch()
 }
 
-// classify reports whether the record at an offset of r was re-driven before, and whether the log has lost it.
-func (p *Partition) classify(r Redrive, offset, start, end int64) (repeated, expired bool) {
+// classify reports whether the record at an offset of r is known not to be dead, and whether the log has lost it. listed
+// is its range in the list, or nil.
+func (p *Partition) classify(r Redrive, offset int64, listed *run, start, end int64) (repeated, expired bool) {
 	found, read := r.Found[offset]
 	differs := r.Checksums[offset] != 0 && found != r.Checksums[offset]
-	missing, replaced := differs || read && found == 0, differs && found != 0 // if replaced, a mark is about the other record
-	repeated = r.Once && p.marks.has(offset) && !replaced
-	if r.Kept {
-		repeated = offset >= start && !p.kept.has(offset)
+	gone := offset < start || differs || read && found == 0
+	switch {
+	case r.Kept:
+		repeated = offset >= start && listed == nil
+	case !r.Once, differs && found != 0: // a mark would be about the record that has replaced this one
+	case p.ledger.isExactAt(offset) && !gone:
+		repeated = listed == nil
+	default:
+		repeated = p.marks.has(offset)
 	}
-	return repeated, (offset < start || missing) && !repeated || offset >= end // a restored or truncated log has lost its end
+	return repeated, gone && !repeated || offset >= end // a restored or truncated log has lost its end
 }
 
-// marks are offsets that were re-driven and have not died since, oldest first. A finished record with a mark was
-// accepted. Losing a mark can repeat a job; keeping one for a dead record would skip it.
+// marks are offsets that were re-driven and have not died since, oldest first. They judge the dead letters that the list
+// cannot: those whose record is gone, and those below deadLedger.exactFrom. Losing a mark can repeat a job; keeping
+// one for a dead record would skip it.
 type marks struct{ recent, pinned []int64 }
 
 func (m *marks) has(offset int64) bool {
@@ -135,13 +206,13 @@ func (m *marks) remove(first, last int64) {
 	m.recent, m.pinned = slices.DeleteFunc(m.recent, within), slices.DeleteFunc(m.pinned, within)
 }
 
-// Marks encodes the re-drive marks, leader epochs and receipts, or returns nil. They must be stored and replaced together with Snapshot.
+// Marks encodes the re-drive marks, leader epochs, receipts and the ledger of dead jobs, or returns nil. They must be stored and replaced together with Snapshot.
 func (p *Partition) Marks() (encoded []byte) {
-	if len(p.marks.recent)+len(p.marks.pinned)+len(p.epochs)+len(p.receipts) == 0 {
+	if len(p.marks.recent)+len(p.marks.pinned)+len(p.epochs)+len(p.receipts) == 0 && !p.ledger.complete {
 		return nil
 	}
 	encoded = appendOffsets(appendOffsets(nil, p.marks.recent), p.marks.pinned)
-	return p.appendReceipts(p.appendEpochs(encoded))
+	return p.appendLedger(p.appendReceipts(p.appendEpochs(encoded)))
 }
 
 // RestoreMarks decodes the result of Marks. It drops malformed marks, which must not stop the queue.
@@ -150,7 +221,8 @@ func (p *Partition) RestoreMarks(encoded []byte) {
 	if restored := (marks{r.offsets(RecentMarksMax), r.offsets(pinnedMarksMax)}); !r.failed {
 		p.marks = restored
 		p.restoreEpochs(r)
-		p.restoreReceipts(r)
+		p.restoreReceipts(&r)
+		p.restoreLedger(&r)
 	}
 }
 

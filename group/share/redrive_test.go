@@ -40,7 +40,7 @@ func TestRedriveOfASourceThatIsMissing(t *testing.T) {
 	p.marks.recent = []int64{1, 3}
 	p.Truncate(3) // whose record may not have run again
 	got, _ := p.Redrive(Redrive{Offsets: []int64{0, 1, 2, 3}, Once: true, Checksums: map[int64]uint32{0: 7, 1: 7, 3: 7}}, 0, 4)
-	if want := (Redriven{Handled: 4, Revived: 1, Expired: []int64{0, 3}}); !reflect.DeepEqual(got, want) {
+	if want := (Redriven{Handled: 4, Revived: 1, Expired: []int64{0, 3}, Skipped: []int64{1}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v: 1 was re-driven before compaction, and 2 has no checksum", got, want)
 	}
 }
@@ -70,8 +70,8 @@ func TestRepeatedRedriveLowersTheDeadCountOnce(t *testing.T) {
 	for i, outcome := range []AckType{Accept, Accept, Reject, Accept, Accept} {
 		r.Commit(r.sequence)
 		r.Archived(r.Letters(9))
-		if got, _ := r.Redrive(Redrive{Offsets: []int64{0}}, 0, r.end); got.Revived != 1 || r.dead != 2 {
-			t.Fatalf("re-drive %d: %+v, %d dead", i, got, r.dead)
+		if got, _ := r.Redrive(Redrive{Offsets: []int64{0}}, 0, r.end); got.Revived != 1 || r.deadCount() != 2 {
+			t.Fatalf("re-drive %d: %+v, %d dead", i, got, r.deadCount())
 		}
 		r.fetch(Request{Records: 1})
 		r.ack(0, 0, outcome)

@@ -25,7 +25,7 @@ const (
 // was before its delivery.
 func (p *Partition) Snapshot() (snapshot []byte, sequence uint64) {
 	w := snapshotWriter{bytes: append(make([]byte, 0, 32+8*len(p.runs)), snapshotVersion)}
-	for _, n := range [...]int64{p.next, int64(p.epoch), p.dead, p.lost} {
+	for _, n := range [...]int64{p.next, int64(p.epoch), p.deadCount(), p.lost} {
 		w.number(n)
 	}
 	var pending run
@@ -97,7 +97,7 @@ func Restore(snapshot []byte) (*Partition, error) {
 	}
 	r := snapshotReader{rest: snapshot[1:]}
 	p := &Partition{next: r.number(0, math.MaxInt64), epoch: int32(r.number(-1, math.MaxInt32))}
-	p.dead, p.lost = r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
+	p.ledger.unlisted, p.lost = r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
 	p.runs = r.runs(p.next)
 	if r.failed {
 		return nil, fmt.Errorf("%w: %d bytes are malformed", ErrSnapshot, len(snapshot))

@@ -43,11 +43,10 @@ func (s site) testRedriveInConsole(t *testing.T) {
 	s.redriveInConsole(q, source(2)+"&letter=dlq.NAME:0:2", http.StatusOK)
 	s.redriveInConsole(q, source(0), http.StatusOK)
 	q.wantLines(drain, min(letters[0], letters[2]), max(letters[0], letters[2]))
-	wantText(t, q.run("group export NAME.redrive"), "dlq.console,0,1")
 	s.redriveInConsole(q, source(2), http.StatusConflict, "0 re-driven", "1 already re-driven")
 
-	wantText(t, q.run("queue redrive NAME"), "dlq.console 2 0 0 1 0")
-	wantText(t, q.run("queue redrive NAME --execute"), "dlq.console 2 0 0 1 0")
+	wantText(t, q.run("queue redrive NAME"), "dlq.console 2 0 0 2 0")
+	wantText(t, q.run("queue redrive NAME --execute"), "dlq.console 2 0 0 2 0")
 	q.wantLines(drain, min(letters[1], letters[3]), max(letters[1], letters[3]))
 
 	s.redriveInConsole(q, source(1), http.StatusConflict, "1 already re-driven")
@@ -93,14 +92,15 @@ func (s site) testRedriveAfterLostLetters(t *testing.T) {
 	}
 	q.produce("a")
 	s.rejectAll(q)
-	s.redriveInConsole(q, "source=NAME:0:0", http.StatusOK)
+	q.run("queue redrive NAME --execute")
 	q.wantLines(drain, "a")
 	regrow("b")
 	q.wantFailure("queue redrive NAME --execute", 5, "has lost the letters", "--from")
 	wantText(t, q.run("queue redrive NAME --from start --execute"), "dlq.regrown 1 0 0 0 0")
 	q.wantLines(drain, "b")
 	regrow("c")
-	s.redriveInConsole(q, "source=NAME:0:2", http.StatusConflict, "has lost the letters", "--from")
+	s.redriveInConsole(q, "source=NAME:0:2", http.StatusOK) // the list needs no position
+	q.wantLines(drain, "c")
 }
 
 // testRedriveOfReplacedSource adds the letter of a record that was at the offset before the log lost its end.
@@ -113,7 +113,7 @@ func (s site) testRedriveOfReplacedSource(t *testing.T) {
 		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 	}
 	check(t, q.kafka.ProduceSync(t.Context(), letter).FirstErr())
-	s.redriveInConsole(q, "source=NAME:0:0", http.StatusConflict, "1 re-driven", "1 removed")
+	s.redriveInConsole(q, "source=NAME:0:0", http.StatusOK)
 	q.wantFailure("queue redrive NAME --execute", 4, "no longer in the log")
 	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.replaced 0 1 0 0 0")
 	q.wantLines(drain, "lost", "new")
@@ -140,7 +140,6 @@ func (s site) testRedriveWithoutIdentities(t *testing.T) {
 	position.AddOffset("dlq.legacy", 0, 6, -1)
 	check(t, kadm.NewClient(q.kafka).CommitAllOffsets(t.Context(), "legacy.redrive", position))
 	q.wantFailure("queue redrive NAME --execute", 5, "has lost the letters", "--from")
-	s.redriveInConsole(q, "source=NAME:0:2", http.StatusConflict, "has lost the letters", "--from")
 	s.redriveInConsole(q, "source=NAME:0:1&letter=dlq.NAME:0:4&again=true", http.StatusConflict, "0 re-driven", "1 removed")
 	wantText(t, q.run("queue redrive NAME --from 3 --to NAME --execute --json"), `"redriven": 2`, `"republished": 1`, `"unverified": 1`)
 	q.wantLines(drain, "a", "c", "lost")

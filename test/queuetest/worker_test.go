@@ -42,6 +42,8 @@ func TestOneBroker(t *testing.T) {
 		"legacy": s.testRedriveWithoutIdentities, "lost response": s.testRedriveWithLostResponse, "large letters": s.testLargeLetters,
 		"command defaults": s.testDefaultsOfTheCommand, "Kafka defaults": s.testDefaultsOfKafkasClient, "native defaults": s.testDefaultsOfTheNativeWorker,
 		"dead jobs": s.testDeadJobs, "many dead jobs": s.testManyDeadJobs,
+		"aged dead jobs": s.testRetentionOfDeadJobs, "idle dead jobs": s.testRetentionInAnIdleQueue, "deleted letters": s.testDeletedDeadLetterTopic,
+		"partial redrive": s.testPartialRedrive, "position lag": s.testRedrivePositionHasNoLag,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -328,6 +328,7 @@ func (f clusterFixture) open(t *testing.T, release string) {
 	c.check(listing)
 	if c.extended {
 		c.expectRoles(status)
+		c.awaitListedLetters()
 		c.resumeQueue(listing)
 		c.resumeMirror(c.source.operator)
 	}

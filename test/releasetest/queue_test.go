@@ -161,6 +161,13 @@ func (in operator) storedDue() time.Time {
 	return time.UnixMilli(int64(due)).UTC()
 }
 
+// awaitListedLetters waits until the jobs that populateQueue has dead-lettered are in the queue's own list.
+func (in operator) awaitListedLetters() {
+	in.awaitOutput("queue redrive mailer --json", true, `"reason": "bad address"`)
+	in.awaitOutput("queue redrive mailer --json", true, `"cause": "exhausted"`)
+	in.awaitOutput("queue describe mailer --json", false, "dead_unlisted")
+}
+
 // resumeQueue checks that the queue delivers just its unfinished jobs, with their counts, and then its dead ones.
 func (in operator) resumeQueue(listing string) {
 	lines, due := readBaseline(in.t, listing), in.storedDue()

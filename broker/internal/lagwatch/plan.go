@@ -12,6 +12,7 @@ import (
 	"ringlog/group"
 	"ringlog/group/census"
 	"ringlog/group/lag"
+	"ringlog/group/queuetag"
 	"ringlog/meta"
 )
 
@@ -58,11 +59,18 @@ func (w *Watch) census(ctx context.Context, topic *meta.Topic) (all []lagCandida
 			}
 			from, more = page.Next, page.More
 			for _, usage := range page.Groups {
-				all = append(all, lagCandidate{usage, int32(i)})
+				if usage.HasMembers || !isRedrivePosition(w.Image(), usage.GroupID) {
+					all = append(all, lagCandidate{usage, int32(i)})
+				}
 			}
 		}
 	}
 	return all, complete
+}
+
+func isRedrivePosition(image *meta.Image, groupID string) bool {
+	queue, named := queuetag.QueueOfPosition(groupID)
+	return named && (image.GroupConfigs(queue)[meta.ShareDeadLetterTopic.Name] != "" || len(image.QueueTopics(meta.KeyOfQueue(queue))) > 0)
 }
 
 // planLag chooses groups with up to room offsets. It modifies all.

@@ -44,14 +44,17 @@ type PartitionStatus struct {
 	Waiting, InFlight, BackedOff int64
 	// DeadPending counts the records whose dead letters are not committed yet.
 	DeadPending int64
-	// Dead counts the rejected and exhausted records that were not re-driven, and Lost those that left the log
-	// unfinished. Both begin at the last reset.
+	// Dead counts the dead jobs. Lost counts the records that have left the log unfinished since the last reset.
 	Dead, Lost int64
+	// DeadUnlisted is the part of Dead that only dead letters from below feature level 7 know.
+	DeadUnlisted int64
+	// DeadRemoved counts the dead jobs whose records have left the log since the last reset.
+	DeadRemoved int64
 	// OldestMillis is the timestamp of the batch at Start, or -1.
 	OldestMillis int64
 	// DeadLetterError says why dead letters are not being written.
 	DeadLetterError string
-	// Error says why the leader has not described the partition. Only Start, Dead and Lost are set then.
+	// Error says why the leader has not described the partition. Only Start, Lost and the counts of dead jobs are set then.
 	Error string
 	// DeadLetterWarning, in the first partition of a topic, says why its dead letters get no copy.
 	DeadLetterWarning string `json:"-"`
@@ -144,10 +147,16 @@ func (s *Service) describeStates(ctx context.Context, groupID string, states []g
 func DescribeStored(s group.ShareState, err error) PartitionStatus {
 	row := PartitionStatus{Start: -1, End: -1, Lag: -1, OldestMillis: -1, Error: fmt.Sprint(err)}
 	if state, err := share.Restore(s.Snapshot); err == nil {
-		status := state.Status(0, 0)
-		row.Start, row.Dead, row.Lost = status.Start, status.Dead, status.Lost
+		state.RestoreMarks(s.Marks)
+		row.setStored(state.Status(0, 0))
 	}
 	return row
+}
+
+// setStored takes the figures that need no log.
+func (p *PartitionStatus) setStored(s share.Status) {
+	p.Start, p.Lost = s.Start, s.Lost
+	p.Dead, p.DeadUnlisted, p.DeadRemoved = s.Dead, s.DeadUnlisted, s.DeadRemoved
 }
 
 func (s *Service) serveShareStatus(ctx context.Context, r shareStoreRequest) ([]PartitionStatus, error) {
@@ -175,39 +184,78 @@ func (s *Service) shareStatus(ctx context.Context, groupID string, entry group.S
 	}
 	start := s.tiers.PossibleLogStart(topic, entry.Partition, ends.Start)
 	var status share.Status
-	live := false
-	if p := s.find(groupID, id); p != nil {
-		if live = p.lock() && p.token == entry.Token; live {
-			p.state.Trim(start)
-			if status = p.state.Status(s.Now(), row.End); p.lettersErr != nil && p.writingLetters {
-				row.DeadLetterError = p.lettersErr.Error()
-			}
+	live := s.inspectLive(groupID, entry, func(p *sharePartition) {
+		p.state.Trim(start)
+		status = p.state.Status(s.Now(), row.End)
+		if p.lettersErr != nil && p.writingLetters {
+			row.DeadLetterError = p.lettersErr.Error()
 		}
-		p.unlock()
-	}
+	})
 	if !live {
-		state, err := share.Restore(entry.Snapshot)
-		if err != nil {
+		if status, err = s.storedStatus(ctx, groupID, entry, shareLog{s, topic, entry.Partition, node.LeaderEpochAny, log}, start, row.End); err != nil {
 			return row, err
 		}
-		if next, _ := state.Position(); next > ends.Start { // a position in tiered storage would cost a download
-			state.RestoreMarks(entry.Marks)
-			if err := (shareLog{s, topic, entry.Partition, node.LeaderEpochAny, log}).rejoin(ctx, state, entry.Written); err != nil {
-				return row, err
-			}
-		}
-		state.Unused = unusedOffsets(topic, entry.Partition)
-		state.Trim(start)
-		if status = state.Status(s.Now(), row.End); status.DeadPending > 0 {
-			_, _ = s.partition(groupID, id) // loading resumes the dead letters; the next description tries again
-		}
 	}
-	row.Start, row.Lag, row.Dead, row.Lost = status.Start, status.Lag(), status.Dead, status.Lost
+	row.setStored(status)
+	row.Lag = status.Lag()
 	row.Waiting, row.InFlight, row.BackedOff, row.DeadPending = status.Waiting, status.InFlight, status.BackedOff, status.DeadPending
 	if row.Lag > 0 {
 		row.OldestMillis = s.batchTimestamp(ctx, topic, log, entry.Partition, max(row.Start, start))
 	}
 	return row, nil
+}
+
+// inspectLive calls inspect under the lock of the share-partition, if that is in memory and owns the stored entry.
+func (s *Service) inspectLive(groupID string, entry group.ShareState, inspect func(*sharePartition)) (live bool) {
+	p := s.find(groupID, SharePartition{entry.Topic, entry.Partition})
+	if p == nil {
+		return false
+	}
+	defer p.unlock()
+	if live = p.lock() && p.token == entry.Token; live {
+		inspect(p)
+	}
+	return live
+}
+
+// storedStatus describes a share-partition that is not in memory. It fetches the dead jobs only if the log has lost
+// some of them. It starts a load if there are letters to resume, or if that saves the next description this work.
+func (s *Service) storedStatus(ctx context.Context, groupID string, entry group.ShareState, log shareLog, start, end int64) (status share.Status, err error) {
+	state, err := share.Restore(entry.Snapshot)
+	if err != nil {
+		return status, err
+	}
+	state.RestoreMarks(entry.Marks)
+	next, _ := state.Position()
+	local := next > log.local.Frontiers().Start // a position in tiered storage would cost a download
+	if local {
+		if err := log.rejoin(ctx, state, entry.Written); err != nil {
+			return status, err
+		}
+	}
+	rejoined, _ := state.Position()
+	complete := s.Image().Finalized(meta.FeatureDeadList)
+	outdated := state.NeedsDeadPages(start, complete) || rejoined < next && hasDeadJobs(entry)
+	if outdated {
+		if entry, err = s.withDeadJobs(ctx, groupID, entry); err != nil {
+			return status, err
+		}
+		if state, err = restoreState(entry); err == nil && local {
+			err = log.rejoin(ctx, state, entry.Written)
+		}
+		if err != nil {
+			return status, err
+		}
+	}
+	s.completeDeadList(state)
+	state.Unused = unusedOffsets(log.topic, entry.Partition)
+	state.Trim(start)
+	status = state.Status(s.Now(), end)
+	followsMirror := log.topic.Mirror != nil && entry.Token == 0
+	if status.DeadPending > 0 || outdated && complete && !followsMirror {
+		_, _ = s.partition(groupID, SharePartition{entry.Topic, entry.Partition}) // the next description tries again
+	}
+	return status, nil
 }
 
 // batchTimestamp returns the largest timestamp of the batch at offset, or -1. In tiered storage it is that of the
@@ -239,6 +287,9 @@ type redriveResponse struct {
 
 // Redrive implements Broker.RedriveWith.
 func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
+	if redrive.Adopt != nil && !s.Image().Finalized(meta.FeatureDeadList) {
+		return share.Redriven{}, fmt.Errorf("%w: %s", group.ErrInvalidRequest, s.Image().Explain(meta.FeatureDeadList))
+	}
 	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > redriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 || len(redrive.Checksums) > len(offsets) {
 		return share.Redriven{}, fmt.Errorf("%w: a re-drive takes up to %d offsets in ascending order", group.ErrInvalidRequest, redriveOffsetsMax)
 	}
@@ -300,6 +351,7 @@ func (s *Service) redrive(ctx context.Context, groupID string, id SharePartition
 		p.unlock()
 		return result, context.Cause(p.ctx)
 	}
+	redrive.LettersStuck = p.writingLetters && p.lettersErr != nil
 	result, sequence := p.state.Redrive(redrive, s.tiers.PossibleLogStart(topic, id.Partition, log.Frontiers().Start), end)
 	p.idleChecks = 0
 	p.unlock()
@@ -316,6 +368,7 @@ func (p *sharePartition) findSources(topic *node.Topic, r *share.Redrive, end in
 		return time.Since(began) < time.Second
 	}}
 	err := walk.run(p.ctx, p.service, topic, p.id.Partition)
+	r.Unreadable = walk.unreadable
 	if len(unread) > 0 {
 		later := func(offset int64) bool { return offset >= unread[0] }
 		r.Offsets, r.Check = slices.DeleteFunc(slices.Clone(r.Offsets), later), slices.DeleteFunc(slices.Clone(r.Check), later)
@@ -340,12 +393,10 @@ func (s *Service) Export(ctx context.Context, groupID string, mayRead func(topic
 	image, led := s.Image(), map[int32][]group.ShareState{}
 	for _, entry := range stored.States {
 		if topic, ok := image.TopicByID(entry.Topic); ok && int(entry.Partition) < len(topic.Partitions) && len(entry.Snapshot) > 0 {
-			if image.Finalized(meta.FeatureDeadJobs) && hasDeadJobs(entry) && mayRead(topic.Name) {
-				whole, err := s.stateWithDeadJobs(ctx, groupID, SharePartition{entry.Topic, entry.Partition})
-				if err != nil {
+			if mayRead(topic.Name) {
+				if entry, err = s.withDeadJobs(ctx, groupID, entry); err != nil {
 					return nil, err
 				}
-				entry = *whole
 			}
 			leader := topic.Partitions[entry.Partition].Leader
 			led[leader] = append(led[leader], entry)
@@ -401,7 +452,7 @@ func (s *Service) peekShare(ctx context.Context, entry group.ShareState) (*share
 func (s *Service) previewRedrive(ctx context.Context, r redriveRequest) (result share.Redriven, done bool, err error) {
 	id := SharePartition{r.Topic, r.Partition}
 	topic, log, err := s.ledPartition(id, node.LeaderEpochAny)
-	if err != nil || topic.Mirror == nil || len(r.Offsets) > 0 {
+	if err != nil || topic.Mirror == nil || len(r.Offsets) > 0 || r.Adopt != nil {
 		return result, false, err
 	}
 	stored, err := s.ShareStates(ctx, string(r.Group))
@@ -411,7 +462,11 @@ func (s *Service) previewRedrive(ctx context.Context, r redriveRequest) (result 
 	if at < 0 {
 		return result, false, err
 	}
-	state, err := s.peekShare(ctx, stored.States[at])
+	entry, err := s.withDeadJobs(ctx, string(r.Group), stored.States[at])
+	if err != nil {
+		return result, false, err
+	}
+	state, err := s.peekShare(ctx, entry)
 	if err != nil {
 		return result, false, err
 	}

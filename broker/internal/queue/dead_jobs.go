@@ -10,8 +10,8 @@ import (
 	"ringlog/meta"
 )
 
-// Dead jobs are listed from the stored state, which the leader compares with its log. A listing thus loads no
-// share-partition, and a mirrored one goes on following its source.
+// The leader answers questions about jobs from the state in memory, or else from the stored one, which it compares with
+// its log. A question thus loads no share-partition, and a mirrored one goes on following its source.
 
 // deadRangesMax bounds one part of a listing. It is large because each part restores all pages of its partition.
 const deadRangesMax = 32 << 10
@@ -37,51 +37,103 @@ func hasDeadJobs(s group.ShareState) bool {
 	return err == nil && state.Status(0, 0).Dead > 0
 }
 
+// withDeadJobs returns the current form of an entry with its pages, if it may have any.
+func (s *Service) withDeadJobs(ctx context.Context, groupID string, entry group.ShareState) (group.ShareState, error) {
+	if !s.Image().Finalized(meta.FeatureDeadJobs) || !hasDeadJobs(entry) {
+		return entry, nil
+	}
+	whole, err := s.stateWithDeadJobs(ctx, groupID, SharePartition{entry.Topic, entry.Partition})
+	if err != nil {
+		return entry, err
+	}
+	whole.Written = entry.Written
+	return *whole, nil
+}
+
+// completeDeadList makes a state list every dead job, once the cluster can store that.
+func (s *Service) completeDeadList(state *share.Partition) {
+	if s.Image().Finalized(meta.FeatureDeadList) {
+		state.CompleteDeadList()
+	}
+}
+
 type deadJobsRequest struct {
-	State      *group.ShareState
-	From       int64
+	Group []byte
+	State *group.ShareState
+	From  int64
+	// One asks only for the job at From.
+	One        bool `json:",omitempty"`
 	ImageIndex uint64
+}
+
+type deadJobsResponse struct {
+	share.DeadList
+	Job share.Job `json:",omitzero"`
 }
 
 // DeadJobs implements Broker.DeadJobs.
 func (s *Service) DeadJobs(ctx context.Context, groupID string, id SharePartition, from int64) (share.DeadList, error) {
+	response, err := s.askAboutJobs(ctx, groupID, id, deadJobsRequest{From: max(from, 0)})
+	return response.DeadList, err
+}
+
+// JobState implements Broker.JobState.
+func (s *Service) JobState(ctx context.Context, groupID string, id SharePartition, offset int64) (share.Job, error) {
+	response, err := s.askAboutJobs(ctx, groupID, id, deadJobsRequest{From: offset, One: true})
+	return response.Job, err
+}
+
+// askAboutJobs completes a request and sends it to the leader. The response is empty if the group has no position there.
+func (s *Service) askAboutJobs(ctx context.Context, groupID string, id SharePartition, r deadJobsRequest) (response deadJobsResponse, err error) {
 	topic, err := s.TopicByID(id.Topic)
 	if err != nil {
-		return share.DeadList{}, err
+		return response, err
 	}
 	partition, ok := topic.Partition(id.Partition)
 	if !ok {
-		return share.DeadList{}, node.ErrUnknownPartition
+		return response, node.ErrUnknownPartition
 	}
 	image := s.Image()
 	if _, exists := image.Topic(meta.OffsetsTopic); !exists || !image.Finalized(meta.FeatureDeadJobs) {
-		return share.DeadList{}, nil
+		return response, nil
 	}
-	state, err := s.stateWithDeadJobs(ctx, groupID, id)
-	if err != nil || len(state.Dead) == 0 {
-		return share.DeadList{}, err
+	r.Group, r.ImageIndex = []byte(groupID), image.Index
+	if r.State, err = s.stateWithDeadJobs(ctx, groupID, id); err != nil || len(r.State.Snapshot) == 0 {
+		return response, err
 	}
-	list, err := s.calls.deadJobs.Call(ctx, partition.Leader, deadJobsRequest{state, from, image.Index})
-	if err != nil {
-		return list, fmt.Errorf("%w: cannot list the dead jobs of %s-%d: %v", node.ErrNotLeader, topic.Name, id.Partition, err)
+	if response, err = s.calls.deadJobs.Call(ctx, partition.Leader, r); err != nil {
+		err = fmt.Errorf("%w: cannot read the queue's jobs in %s-%d: %v", node.ErrNotLeader, topic.Name, id.Partition, err)
 	}
-	return list, nil
+	return response, err
 }
 
-func (s *Service) serveDeadJobs(ctx context.Context, r deadJobsRequest) (share.DeadList, error) {
+func (s *Service) serveDeadJobs(ctx context.Context, r deadJobsRequest) (response deadJobsResponse, err error) {
 	if err := s.AwaitIndex(ctx, r.ImageIndex); err != nil {
-		return share.DeadList{}, err
+		return response, err
 	}
 	topic, log, err := s.ledPartition(SharePartition{r.State.Topic, r.State.Partition}, node.LeaderEpochAny)
 	if err != nil {
-		return share.DeadList{}, err
-	}
-	state, err := s.peekShare(ctx, *r.State)
-	if err != nil {
-		return share.DeadList{}, err
+		return response, err
 	}
 	start := s.tiers.PossibleLogStart(topic, r.State.Partition, log.Frontiers().Start)
-	return state.ListDead(max(r.From, start), deadRangesMax), nil
+	answer := func(state *share.Partition) {
+		state.Trim(start)
+		if r.One {
+			response.Job = state.Job(s.Now(), start, r.From)
+		} else {
+			response.DeadList = state.ListDead(r.From, deadRangesMax)
+			response.Start = start
+		}
+	}
+	if s.inspectLive(string(r.Group), *r.State, func(p *sharePartition) { answer(p.state) }) {
+		return response, nil
+	}
+	state, err := s.peekShare(ctx, *r.State)
+	if err == nil {
+		s.completeDeadList(state)
+		answer(state)
+	}
+	return response, err
 }
 
 // limitDeadJobs applies the coordinator's limit, unless that is 0, and reports the effect of any limit.

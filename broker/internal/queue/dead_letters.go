@@ -262,6 +262,8 @@ type sourceWalk struct {
 	visit   func(*deadletter.Record) bool
 	// copies says that content is passed on, so the sources of dead letters must be recorded first.
 	copies bool
+	// unreadable says that a record was not found because of an error.
+	unreadable bool
 }
 
 // through visits the offsets up to last.
@@ -286,6 +288,7 @@ func (w *sourceWalk) run(ctx context.Context, s *Service, topic *node.Topic, par
 		f.Release()
 		switch {
 		case errors.Is(err, engine.ErrOffsetOutOfRange), errors.Is(err, engine.ErrCorrupt), errors.Is(err, record.ErrCorrupt):
+			w.unreadable = true
 			w.through(offset, nil)
 		case err != nil:
 			return err
@@ -304,10 +307,11 @@ func (w *sourceWalk) scan(batch record.Batch) (more bool, err error) {
 	scanner := deadletter.Scan(batch)
 	defer scanner.Close()
 	for len(w.offsets) > 0 && w.offsets[0] <= batch.LastOffset() {
-		if r, _ := scanner.Next(w.offsets[0]); r != nil {
+		if r, err := scanner.Next(w.offsets[0]); r != nil {
 			w.through(r.Offset-1, nil)
 			w.through(r.Offset, r)
 		} else { // compacted or corrupt
+			w.unreadable = w.unreadable || err != nil
 			w.through(batch.LastOffset(), nil)
 		}
 	}

@@ -142,7 +142,7 @@ type peerCalls struct {
 
 	shareDefaults rpc.Stub[[]byte, meta.QueueDefaults]
 	shareState    rpc.Stub[shareStateRequest, *group.ShareState]
-	deadJobs      rpc.Stub[deadJobsRequest, share.DeadList]
+	deadJobs      rpc.Stub[deadJobsRequest, deadJobsResponse]
 }
 
 // New registers the peer calls of queues.

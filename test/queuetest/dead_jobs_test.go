@@ -1,0 +1,91 @@
+package queuetest
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/queueadmin"
+)
+
+func (s site) awaitMetric(q *queue, line string) {
+	q.Helper()
+	line = strings.ReplaceAll(line, "NAME", q.name)
+	check(q, devcluster.Await(q.Context(), line, func(context.Context) error { return s.hasMetric(line + "\n") }))
+}
+
+func (s site) testRetentionOfDeadJobs(t *testing.T) {
+	q := s.newQueue(t, "aged", 1)
+	q.produce(strings.Fields(strings.Repeat("job ", 10))...)
+	s.rejectAll(q)
+	wantText(t, q.run("queue redrive NAME"), "aged 0 0-9 1 rejected broken", "dlq.aged 10 0 0 0 0")
+	q.run("topic trim NAME --to 4 --yes")
+	wantText(t, q.run("queue describe NAME --json"), `"dead": 6, "lost": 0, "dead_removed": 4`)
+	wantText(t, q.run("queue redrive NAME"), "aged 0 4-9 1 rejected broken", "dlq.aged 6 0 4 0 0")
+	q.run("topic trim NAME --to end --yes")
+	q.wantFailure("queue describe NAME", 0, "retention removed 10 dead jobs")
+	q.wantFailure("queue redrive NAME --source NAME:0:3 --execute", 5, "0 re-driven; 1 removed by retention")
+	s.awaitMetric(q, `ringlog_queue_records{group="NAME",state="dead"} 0`)
+	s.awaitMetric(q, `ringlog_queue_records{group="NAME",state="dead_removed"} 10`)
+	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.aged 0 10 0 0 0")
+}
+
+// A reset leaves the state stored but not loaded, as that of an idle queue is.
+func (s site) testRetentionInAnIdleQueue(t *testing.T) {
+	q := s.newQueue(t, "idle", 1)
+	q.produce("a", "b", "c")
+	s.rejectAll(q)
+	q.await("the worker to leave", func(d *queueadmin.Queue) bool { return len(d.Workers) == 0 })
+	q.run("queue reset NAME --to end --execute")
+	q.run("topic trim NAME --to 2 --yes")
+	wantText(t, q.run("queue describe NAME --json"), `"dead": 1, "lost": 0, "dead_removed": 2`)
+}
+
+func (s site) testDeletedDeadLetterTopic(t *testing.T) {
+	q := s.newQueue(t, "letterless", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.run("topic delete dlq.NAME --yes")
+	q.produce("c")
+	q.run("consume NAME --queue NAME --count 1 --ack reject")
+	q.await("a letter that cannot be written", func(d *queueadmin.Queue) bool { return d.Dead == 3 && d.Partitions[0].DeadLetterError != "" })
+	wantText(t, q.run("queue redrive NAME"), "letterless 0 0-1 1 rejected broken", "letterless 0 2 1 rejected", "dlq.letterless 3 0 0 0 0")
+	q.wantFailure("queue redrive NAME --to NAME", 4, "there is no topic")
+	wantText(t, q.run("queue redrive NAME --execute --json"), `"redriven": 3`, `"first": 0, "last": 2`)
+	q.wantLines(drain, "a", "b", "c")
+}
+
+func (s site) testPartialRedrive(t *testing.T) {
+	q := s.newQueue(t, "partial", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.run("queue redrive NAME --source NAME:0:0 --execute")
+	output, _, code := q.try("queue redrive NAME --source NAME:0:0,NAME:0:1 --execute")
+	if wantText(t, output, "partial 0 0 not_dead", "partial 0 1 redriven"); code != 5 {
+		t.Errorf("exit code %d", code)
+	}
+	q.wantLines(drain, "a", "b")
+}
+
+func (s site) testRedrivePositionHasNoLag(t *testing.T) {
+	q := s.newQueue(t, "lagless", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.run("queue redrive NAME --execute")
+	s.rejectAll(q) // two letters follow the position
+	var start kadm.Offsets
+	start.AddOffset("dlq.lagless", 0, 0, -1)
+	check(t, kadm.NewClient(q.kafka).CommitAllOffsets(t.Context(), "lagless-reader.redrive", start))
+	s.awaitMetric(q, `ringlog_group_lag{group="NAME-reader.redrive",topic="dlq.NAME"} 4`)
+	if s.hasMetric(`ringlog_group_lag{group="lagless.redrive"`) == nil {
+		t.Error("the position is monitored as a consumer")
+	}
+	for _, command := range []string{"lag NAME.redrive NAME-reader.redrive --interval 100ms --json", "group describe NAME.redrive NAME-reader.redrive --json"} {
+		if output := q.run(command); !strings.Contains(output, `"lag": 4`) || strings.Contains(output, `"lag": 2`) {
+			t.Errorf("%s: %s", command, output)
+		}
+	}
+}
