@@ -13,12 +13,17 @@ import (
 // replicas look fast although they have little to spare. So a replica is compared with the others' worst times since the
 // congestion began. A replica's worst time is forgotten earlier only if it proves to have bandwidth to spare, by
 // clearing a backlog in less time than that backlog was long.
+//
+// A short delay that begins when another replica is already outpaced says nothing about the load. It is not remembered,
+// because the slow replica keeps the congestion going, and so would never be found.
 
 const (
 	// pacePeriod is the time over which samples are averaged.
 	pacePeriod = time.Second
 	slowAfter  = 5 * time.Second
 	slowFactor = 4
+	// blipMax is how long a delay may last without being remembered.
+	blipMax = 10 * time.Second
 	// A replica is late if it takes Settings.StallMax. Producers with little in flight never queue that long, so
 	// 1/suspectDivisor of it is enough where the cause is likely to be a disk rather than distance.
 	suspectDivisor = 6
@@ -41,6 +46,8 @@ type pace struct {
 
 	recent time.Duration // the mean of the last period
 	worst  time.Duration // the highest mean of this congestion
+	// established is worst without a delay that may still turn out to be short.
+	established time.Duration
 	// nearWorstAt is when recent was last at least half of worst.
 	nearWorstAt time.Duration
 
@@ -115,6 +122,16 @@ func (p *pace) endPeriod(now time.Duration) {
 	}
 }
 
+// forgetBlip follows endPeriod. If mayBeBlip is set, a rise of worst lasts only as long as the delay itself.
+func (p *pace) forgetBlip(mayBeBlip bool) {
+	if mayBeBlip && !p.outpaced {
+		p.established = min(p.established, p.worst)
+		p.worst = max(p.established, p.recent)
+	} else {
+		p.established = p.worst
+	}
+}
+
 // queues reports whether the replica's time is that of a standing queue, rather than its usual latency.
 func (p *pace) queues() bool { return p.busy && p.recent >= slowFactor*p.unloaded.value() }
 
@@ -136,6 +153,8 @@ func (p *pace) slow(periodEnd time.Duration) bool {
 type paceWatch struct {
 	own                  pace
 	endedAt, endedAtWall time.Duration
+	// blipsUntil is blipMax after a replica was last outpaced.
+	blipsUntil time.Duration
 }
 
 // watchPace samples all replicas, and compares them once per pacePeriod.
@@ -174,10 +193,13 @@ func (l *leader) resetPaces() {
 // comparePaces ends a period.
 func (l *leader) comparePaces() {
 	n, own := l.p.node, &l.paces.own
+	mayBeBlip := n.now < l.paces.blipsUntil
 	own.endPeriod(n.running)
+	own.forgetBlip(mayBeBlip)
 	commitTime, worstCommitTime := own.recent, own.worst
 	for _, r := range l.remotes {
 		r.pace.endPeriod(n.running)
+		r.pace.forgetBlip(mayBeBlip)
 		if r.inISR {
 			commitTime, worstCommitTime = max(commitTime, r.pace.recent), max(worstCommitTime, r.pace.worst)
 		}
@@ -194,6 +216,9 @@ func (l *leader) comparePaces() {
 	for _, r := range l.remotes {
 		suspect := r.pace.recent >= l.lateAfter(true) && n.gaveWayWithin(r.broker, suspectRemovalTime)
 		r.pace.compare(n.running, l.lateAfter(suspect), max(own.worst, l.worstFollowerTime(r)))
+	}
+	if own.outpaced || slices.ContainsFunc(l.remotes, func(r *remote) bool { return r.inISR && r.pace.outpaced }) {
+		l.paces.blipsUntil = n.now + blipMax
 	}
 }
 

@@ -432,3 +432,42 @@ func TestOneShortSampleDoesNotMakeUsualLatencyAQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowReplicaIsFoundAfterAnotherWasBrieflySlow(t *testing.T) {
+	for name, test := range map[string]struct {
+		level      meta.FeatureLevel
+		slow, blip int32
+		latency    time.Duration
+		blipAfter  time.Duration
+		wantISR    []int32
+	}{
+		"leader, by its pace":             {paceOnlyLevel, 1, 2, slowLatency, 4 * pacePeriod, []int32{2, 3}},
+		"leader, by its disk":             {meta.LevelMax, 1, 2, slowLatency, 2 * pacePeriod, []int32{2, 3}},
+		"leader, both at once":            {meta.LevelMax, 1, 2, slowLatency, 0, []int32{2, 3}},
+		"follower, after the leader's":    {meta.LevelMax, 3, 1, 135 * time.Millisecond, 3 * pacePeriod, []int32{1, 2}},
+		"follower, after the other one's": {meta.LevelMax, 3, 2, 135 * time.Millisecond, 3 * pacePeriod, []int32{1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPaceRigAt(t, "2", test.level)
+			r.setLatency(test.latency, test.slow)
+			r.load(test.blipAfter)
+			r.setLatency(test.latency/2, test.blip)
+			r.load(3 * time.Second)
+			r.setLatency(0, test.blip)
+			r.load(overloadMemory + verdictTime)
+			r.expectISR(test.wantISR...)
+			r.expectNoLoss()
+		})
+	}
+}
+
+func TestLongDelayIsRememberedAlthoughAnotherReplicaWasOutpacedFirst(t *testing.T) {
+	r := newPaceRigAt(t, "2", paceOnlyLevel)
+	r.setLatency(slowLatency, 1)
+	r.load(4 * pacePeriod)
+	r.setLatency(slowLatency/2, 2, 3)
+	r.load(blipMax + verdictTime)
+	r.setLatency(0, 2, 3) // the queue collects at the slowest disk
+	r.load(2 * verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+}

@@ -21,6 +21,9 @@ const (
 	// A broker that has given way leads again only below 1/returnDivisor of the limit. Otherwise a disk whose latency
 	// varies around the limit would get its partitions back at each preferred election.
 	returnDivisor = 2
+	// overloadMemory is how long a follower's worst time keeps a leader with a slow disk from handing over. Load hardly raises
+	// a disk's latency, so the doubt of pace.go, which lasts for a whole congestion, would be too much.
+	overloadMemory = 20 * time.Second
 )
 
 // diskLatency is what is known of one disk.
@@ -101,7 +104,7 @@ func (l *leader) watchDisk() {
 		lag.since = l.p.node.now
 	}
 	lag.lagging = lagging
-	if lagging && !l.diskLagPersists() {
+	if lagging && !l.ownDiskIsSlow() {
 		l.p.later()
 	}
 }
@@ -113,7 +116,14 @@ func (l *leader) diskLagPersists() bool {
 
 // ownDiskIsSlow reports whether the leader's disk is slow, and no in-sync follower is overloaded.
 func (l *leader) ownDiskIsSlow() bool {
-	return l.diskLagPersists() && slowFactor*l.worstFollowerTime(nil) <= l.p.latency().value
+	overloaded := func(r *remote) bool {
+		took := r.pace.worst
+		if l.p.node.running-r.pace.nearWorstAt > overloadMemory {
+			took = r.pace.recent
+		}
+		return r.inISR && slowFactor*took > l.p.latency().value
+	}
+	return l.diskLagPersists() && !slices.ContainsFunc(l.remotes, overloaded)
 }
 
 // hasSlowerDisk reports whether r is connected, and its disk is late and much slower than the leader's.
