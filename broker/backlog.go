@@ -95,5 +95,8 @@ func (b *Broker) Backlog() Backlog {
 	if since := l.busySince.Load(); since != nil {
 		current.Busy = time.Since(*since)
 	}
+	if e := b.node.RealEngine; e != nil {
+		current.Busy = e.Running(current.Busy)
+	}
 	return current
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine/disk"
+	"ringlog/internal/base/pauses"
 )
 
 const (
@@ -61,13 +62,16 @@ type deviceGauges struct {
 }
 
 // unresponsive returns for how long the oldest operation has waited without a sign that it is in a moving queue.
-func (g *deviceGauges) unresponsive(now time.Duration) time.Duration {
+func (g *deviceGauges) unresponsive(now time.Duration, paused *pauses.Watcher) time.Duration {
 	since := g.since.Load()
 	if since == 0 {
 		return 0
 	}
-	return max(now-time.Duration(max(since, g.progress.Load())), 0)
+	return paused.Running(max(now-time.Duration(max(since, g.progress.Load())), 0))
 }
+
+// Running returns for how much of the last age the process was not paused. A disk is not to blame for the rest.
+func (e *Engine) Running(age time.Duration) time.Duration { return e.pauses.Running(age) }
 
 func (w *deviceWatch) init(s *shard) { w.shard = s }
 
@@ -150,11 +154,12 @@ func (w *deviceWatch) reportQueueing(now, age time.Duration) {
 
 // reportStall reports whether the disk has been unresponsive for SlowAfter, and counts and logs that.
 func (w *deviceWatch) reportStall(now time.Duration) bool {
-	s, age := w.shard, now-w.began[w.oldest%eras]
+	s := w.shard
+	age := s.engine.Running(now - w.began[w.oldest%eras])
 	if w.flying == 0 || age < SlowAfter {
 		return false
 	}
-	if now-time.Duration(s.counters.device.progress.Load()) < SlowAfter {
+	if s.engine.Running(now-time.Duration(s.counters.device.progress.Load())) < SlowAfter {
 		w.reportQueueing(now, age)
 		return false
 	}
@@ -190,12 +195,12 @@ func (w *deviceWatch) note() {
 }
 
 // metrics reads what is known of the device.
-func (g *deviceGauges) metrics(m *Metrics, now time.Duration) {
+func (g *deviceGauges) metrics(m *Metrics, now time.Duration, paused *pauses.Watcher) {
 	if since := g.since.Load(); since != 0 {
-		m.OldestOperation = max(now-time.Duration(since), 0)
+		m.OldestOperation = paused.Running(max(now-time.Duration(since), 0))
 	}
 	m.SlowTimes, m.Backlog = g.times.Load(), time.Duration(g.backlog.Load())
-	if m.Unresponsive = g.unresponsive(now); m.Unresponsive >= SlowAfter { // whoever asks knows it, also when the shard itself is held up
+	if m.Unresponsive = g.unresponsive(now, paused); m.Unresponsive >= SlowAfter { // whoever asks knows it, also when the shard itself is held up
 		m.SlowShards = 1
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
+	"ringlog/internal/base/pauses"
 )
 
 // Engine is the storage engine of one or more disks. Its methods are safe for use by
@@ -27,6 +28,7 @@ type Engine struct {
 	info      disk.Info    // of the first disk that New could open
 	phases    []StartPhase // of New
 	recovered Recovered    // by New
+	pauses    *pauses.Watcher
 
 	// drive is how a blocking method waits: nil when loops drive the shards, else
 	// it does a turn of all itself (Stepper).

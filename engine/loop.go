@@ -9,6 +9,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/pauses"
 	"ringlog/internal/base/stages"
 )
 
@@ -53,6 +54,9 @@ func New(options Options) (*Engine, error) {
 	opened.Wait()
 	if err = cmp.Or(e.dropUnopened(errs), cmp.Or(pinErrs...)); err == nil {
 		e.notified()
+		if options.Monotonic == nil { // another clock may jump on purpose
+			e.pauses = pauses.Watch(e.options.Monotonic, e.done)
+		}
 	}
 	close(decided)
 	started.Wait()

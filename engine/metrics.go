@@ -262,6 +262,7 @@ func (e *Engine) metricsOf(shards []*shard) Metrics {
 	sum := Metrics{Shards: make([]Metrics, len(shards))}
 	for i, s := range shards {
 		sum.Shards[i] = s.counters.metrics(now)
+		s.counters.device.metrics(&sum.Shards[i], now, e.pauses)
 		if e.usesShard(s) {
 			sum.Shards[i].ShardsInUse = 1
 		}
@@ -311,7 +312,6 @@ func (c *counters) metrics(now time.Duration) Metrics {
 	c.cleanMetrics(&m)
 	c.journalMetrics(&m, now)
 	c.scrub.metrics(&m, now)
-	c.device.metrics(&m, now)
 	return m
 }
 

@@ -286,7 +286,7 @@ func (e *Engine) otherResponds(stalled *volume, now time.Duration) bool {
 func (v *volume) pending(now time.Duration) (age time.Duration) {
 	for _, s := range v.shards {
 		if since := s.counters.device.since.Load(); since != 0 {
-			age = max(age, now-time.Duration(since))
+			age = max(age, s.engine.Running(now-time.Duration(since)))
 		}
 	}
 	return age
@@ -295,7 +295,7 @@ func (v *volume) pending(now time.Duration) (age time.Duration) {
 // unresponsive is DiskStatus.Unresponsive.
 func (v *volume) unresponsive(now time.Duration) (longest time.Duration) {
 	for _, s := range v.shards {
-		longest = max(longest, s.counters.device.unresponsive(now))
+		longest = max(longest, s.counters.device.unresponsive(now, s.engine.pauses))
 	}
 	return longest
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine"
+	"ringlog/internal/base/pauses"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -146,20 +147,16 @@ func realPath(path string) string {
 
 // within returns the result of f, which uses a disk that may hang. After the timeout, f goes on alone.
 func within[T any](timeout time.Duration, f func() (T, error)) (T, error) {
-	type result struct {
-		value T
-		err   error
-	}
-	done := make(chan result, 1)
+	var value T
+	var err error
+	done := make(chan struct{})
 	go func() {
-		value, err := f()
-		done <- result{value, err}
+		defer close(done)
+		value, err = f()
 	}()
-	select {
-	case r := <-done:
-		return r.value, r.err
-	case <-time.After(timeout):
+	if !pauses.Await(done, timeout) {
 		var none T
 		return none, fmt.Errorf("the disk has not responded for %v", timeout)
 	}
+	return value, err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/admin/doctor"
+	"ringlog/internal/base/pauses"
 	"ringlog/server"
 )
 
@@ -34,18 +35,22 @@ type examination struct {
 // step reports whether collect has finished in time. A system call cannot be canceled, so collect works on a copy of the
 // facts, and the caller must not read anything else that it writes unless it has finished.
 func (e *examination) step(ctx context.Context, check, subject string, collect func(*doctor.Facts)) bool {
-	facts, done := e.facts, make(chan struct{})
+	facts, finished := e.facts, make(chan struct{})
+	waiting, endWait := context.WithCancel(ctx)
+	defer endWait()
 	facts.Disks, facts.Settings = slices.Clone(facts.Disks), slices.Clone(facts.Settings)
 	go func() {
-		defer close(done)
+		defer endWait()
+		defer close(finished)
 		collect(&facts)
 	}()
+	pauses.Await(waiting.Done(), e.limit)
 	select {
-	case <-done:
+	case <-finished:
 		e.facts = facts
 		return true
 	case <-ctx.Done():
-	case <-time.After(e.limit):
+	default:
 		e.facts.Unfinished = append(e.facts.Unfinished, doctor.Unfinished{Check: check, Subject: subject, Seconds: e.limit.Seconds()})
 		e.limit = e.laterLimit
 		e.publish(check)
