@@ -177,11 +177,10 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	if l.shard.device.blocked {
 		return false, l.noSpace(errDiskStalled)
 	}
-	if l.truncation.active || l.leaving || l.shard.fileCheck.halted {
+	if l.truncation.active || l.leaving || !l.shard.fileCheck.admits(l) {
 		l.lacks = stages.LogChange
 		return false, nil
 	}
-	l.shard.fileCheck.beforeAppend(l)
 	if err := cmp.Or(l.side.unnamed, l.descriptorShortage()); err != nil {
 		return false, l.noSpace(err)
 	}

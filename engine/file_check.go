@@ -16,7 +16,8 @@ import (
 //	queue      the unsealed segments and log.meta of each log that takes appends
 //	rotation   the journal, the staging file, the checkpoint, and all files of a share of the logs
 //
-// Each has a job, which looks up many files in one disk.Stat. file_check_react.go handles a file that differs.
+// Each has a job, which looks up many files in one disk.Stat. file_check_react.go handles a file that differs, and
+// file_check_inline.go protects the records that arrive before the next check.
 //
 // The rotation costs the same for any number of files, so with very many it reaches an idle log late. If the last check of a
 // log is older than trustedIntervals, an append is written at once, but the log's frontiers wait for the queue. They never wait
@@ -26,7 +27,7 @@ import (
 // suspicion, until a second Stat under the log's locks confirms it.
 
 const (
-	// DefaultFileCheckInterval notices a change within 5 s. No append is acknowledged that arrives 8 s after one.
+	// DefaultFileCheckInterval notices a change within 5 s.
 	DefaultFileCheckInterval = 2 * time.Second
 	// trustedIntervals is for how many intervals a log acknowledges appends after a check.
 	trustedIntervals = 4
@@ -46,6 +47,9 @@ type fileCheck struct {
 	budget   int    // files that the rotation may still check in this interval
 	ownDue   bool   // the shard's own files are to be checked
 	halted   bool   // the journal is gone, so all appends wait
+
+	spentUntil             time.Duration // appends look up no files before then
+	journalName, stageName string
 }
 
 // logFileCheck is a log's state for these checks.
@@ -59,6 +63,7 @@ type logFileCheck struct {
 func (c *fileCheck) begin(s *shard) {
 	if interval := s.options.FileCheckInterval; interval > 0 {
 		s.timers.set(&c.timer, s.now+interval, c)
+		c.journalName, c.stageName = segment.JournalName(s.slot), segment.StageName(s.slot)
 	}
 }
 
@@ -72,9 +77,18 @@ func (c *fileCheck) expire(s *shard) {
 	c.rotate(s)
 }
 
+// admits reports whether l may take an append now.
+func (c *fileCheck) admits(l *Log) bool {
+	if !c.halted {
+		c.beforeAppend(l)
+	}
+	return !c.halted
+}
+
 // beforeAppend schedules the next check of l, and holds its acknowledgements if the last one is too old.
 func (c *fileCheck) beforeAppend(l *Log) {
 	s := l.shard
+	c.lookUpFiles(l)
 	interval, age := s.options.FileCheckInterval, s.since(l.fileCheck.at)
 	if interval == 0 || age < interval {
 		return
@@ -170,18 +184,23 @@ func checkLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) {
 		case !found.differs(l):
 			l.filesChecked()
 		default:
-			l.fileCheck.verifying = true
-			l.jobs++
-			s.start("verify the files of "+l.label, func(j *job) {
-				l.verifyFiles(j)
-				l.jobs--
-				l.fileCheck.verifying = false
-				if !j.abandoned && l.usable() == nil {
-					l.filesChecked()
-				}
-			})
+			l.startVerifying()
 		}
 	}
+}
+
+// startVerifying starts the job that verifies a suspicion.
+func (l *Log) startVerifying() {
+	l.fileCheck.verifying = true
+	l.jobs++
+	l.shard.start("verify the files of "+l.label, func(j *job) {
+		l.verifyFiles(j)
+		l.jobs--
+		l.fileCheck.verifying = false
+		if !j.abandoned && l.usable() == nil {
+			l.filesChecked()
+		}
+	})
 }
 
 // filesChecked releases the frontiers of a usable log.
@@ -198,10 +217,10 @@ func (l *Log) filesChecked() {
 func (c *fileCheck) checkShard(j *job) {
 	s := j.shard
 	checkpoint, stage := &s.checkpointer.file, &s.stage.file
-	files := []disk.FileStatus{{Path: segment.JournalName(s.slot)}, {Path: segment.StageName(s.slot)}, {Path: checkpoint.path()}}
+	files := []disk.FileStatus{{Path: c.journalName}, {Path: c.stageName}, {Path: checkpoint.path()}}
 	journaled, mapped, version := s.journal.enabled(), stage.memory != nil, checkpoint.version
 	j.stat(files)
-	if j.abandoned || s.closing || s.err != nil {
+	if j.abandoned || s.closing || s.err != nil || c.halted {
 		return
 	}
 	if err := changeOf(files[0], s.journal.inode, segment.RingHeadBytes+s.journal.size); journaled && err != nil {
@@ -211,8 +230,7 @@ func (c *fileCheck) checkShard(j *job) {
 	if err := changeOf(files[1], stage.inode, int64(len(stage.memory))); mapped && !stage.disabled && err != nil {
 		stage.fail(s, err, true)
 	}
-	if checkpoint.tampered(files[2], version) {
-		s.warnRewrite(checkpoint)
+	if checkpoint.needsRewrite(j, files[2], version) && !s.closing {
 		s.checkpointer.wantCheckpoint(s)
 	}
 }

@@ -49,8 +49,7 @@ func (l *Log) verifyFiles(j *job) {
 			_ = l.noteCorruptRange(f, f.begin(), f.end(), record.ErrShort)
 		}
 	}
-	if l.meta.tampered(found.manifest, found.manifestVersion) && !l.truncation.active {
-		s.warnRewrite(&l.meta)
+	if l.meta.needsRewrite(j, found.manifest, found.manifestVersion) && l.usable() == nil && !l.truncation.active {
 		l.metaEnded("rewriting log.meta", l.writeManifest(j))
 	}
 }
@@ -71,8 +70,28 @@ func (l *Log) failIfTruncated(j *job, f *segmentFile) {
 	}
 }
 
-func (s *shard) warnRewrite(p *pair) {
+// needsRewrite reports whether the file may have lost its content, and warns if it has. status is from a Stat that began at
+// version. A different status alone proves nothing, because touch and backup tools set the times of files.
+func (p *pair) needsRewrite(j *job, status disk.FileStatus, version uint64) bool {
+	if !p.tampered(status, version) {
+		return false
+	}
+	if status.Err == nil && status.Bytes > 0 {
+		if p.digest == (digest{}) {
+			return true
+		}
+		content, err := j.readFile(p.path(), status.Bytes)
+		if err != nil || version != p.version {
+			return false // the next check tries again
+		}
+		if p.digest.begins(content) {
+			p.seen = status
+			return false
+		}
+	}
+	s := j.shard
 	s.logger.Warn("another program has removed or changed a file; writing it again", "directory", s.options.Directory, "file", p.path())
+	return true
 }
 
 // abandonJournal ends the use of a journal that the next startup would not find intact. The tail still has its entries, so

@@ -84,7 +84,7 @@ func (g *logReplay) run(j *job, s *shard) error {
 		return err
 	}
 	l.label = manifest.Label
-	l.meta = pair{directory: l.directory, name: segment.ManifestName, there: true, bytes: int64(len(content))}
+	l.meta = pair{directory: l.directory, name: segment.ManifestName, there: true, bytes: int64(len(content)), digest: digestOf(content)}
 	err = g.runLog(j, l, manifest)
 	l.giveUp(j)
 	return err

@@ -124,7 +124,7 @@ func (l *Log) opened(replicated bool) {
 // open reads the manifest and recovers, or creates.
 func (l *Log) open(j *job, create bool) error {
 	if known := l.shard.takeSurvey(l.id); known != nil {
-		l.meta.there, l.meta.bytes = true, known.bytes
+		l.meta.there, l.meta.bytes, l.meta.digest = true, known.bytes, known.digest
 		return l.recover(j, known.manifest, known.entries)
 	}
 	content, err := j.readFile(l.directory+"/"+segment.ManifestName, manifestBytesMax)
@@ -141,7 +141,7 @@ func (l *Log) open(j *job, create bool) error {
 	if err != nil {
 		return err
 	}
-	l.meta.there, l.meta.bytes = true, int64(len(content))
+	l.meta.there, l.meta.bytes, l.meta.digest = true, int64(len(content)), digestOf(content)
 	if m.LogID != l.id {
 		return &segment.CorruptError{File: l.directory + "/" + segment.ManifestName, Reason: "it is the manifest of log " + LogID(m.LogID).String()}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"hash/crc32"
 	"io/fs"
 
 	"ringlog/engine/disk"
@@ -28,12 +29,26 @@ type pair struct {
 
 	version uint64          // rises at the beginning and at the end of each replace
 	seen    disk.FileStatus // what the first check since the last replace has found
+	digest  digest          // of the content; zero if that is unknown
+}
+
+// digest identifies the content of a pair. The file can be longer, because a spare never shrinks.
+type digest struct {
+	bytes int
+	sum   uint32
+}
+
+func digestOf(content []byte) digest { return digest{len(content), crc32.ChecksumIEEE(content)} }
+
+// begins reports whether file begins with the content.
+func (d digest) begins(file []byte) bool {
+	return len(file) >= d.bytes && digestOf(file[:d.bytes]) == d
 }
 
 func (p *pair) path() string      { return p.directory + "/" + p.name }
 func (p *pair) sparePath() string { return p.path() + segment.NewSuffix }
 
-// tampered reports whether another program has removed or changed the file. status is from a Stat that began at version.
+// tampered reports whether another program may have removed or changed the file. status is from a Stat that began at version.
 func (p *pair) tampered(status disk.FileStatus, version uint64) bool {
 	switch replacing := version%2 == 1; {
 	case replacing || version != p.version:
@@ -111,7 +126,7 @@ func (p *pair) prepare(j *job, bytes int64) error {
 // whole. Whoever builds on it syncs the directory, by settle or by itself and then synced.
 func (p *pair) replace(j *job, content []byte) error {
 	p.version++
-	p.seen = disk.FileStatus{}
+	p.seen, p.digest = disk.FileStatus{}, digest{}
 	defer func() { p.version++ }()
 	file, err := p.openSpare(j)
 	if err != nil {
@@ -136,7 +151,7 @@ func (p *pair) replace(j *job, content []byte) error {
 	if p.there {
 		if err = j.exchange(p.sparePath(), p.path()); err == nil {
 			p.swapped = true
-			p.bytes, p.spare = written, p.bytes
+			p.bytes, p.spare, p.digest = written, p.bytes, digestOf(content)
 			return nil
 		}
 		if !errors.Is(err, errNotSupported) && !errors.Is(err, fs.ErrNotExist) { // another program may have removed the file
@@ -147,7 +162,7 @@ func (p *pair) replace(j *job, content []byte) error {
 	}
 	if err = j.rename(p.sparePath(), p.path()); err == nil {
 		p.swapped = true // nor is this durable before the directory is
-		p.there, p.bytes, p.spare = true, written, 0
+		p.there, p.bytes, p.spare, p.digest = true, written, 0, digestOf(content)
 	}
 	return err
 }

@@ -129,6 +129,12 @@ func (l *Log) writeManifest(j *job) error {
 	}
 	l.side.unnamed = nil
 	for _, f := range named {
+		if f.named {
+			continue
+		}
+		if err := f.findChange(); err != nil { // its writes were not checked during the rename
+			return err
+		}
 		f.named = true
 	}
 	l.side.epochsSaved = append(l.side.epochsSaved[:0], content.Epochs...)

@@ -12,6 +12,7 @@ import (
 type survey struct {
 	manifest *segment.Manifest
 	bytes    int64 // size of log.meta
+	digest   digest
 	entries  []disk.Entry
 }
 
@@ -40,7 +41,7 @@ func (r *recovery) survey() *survey {
 			e.Bytes = max(e.Bytes, l.active.prepared)
 		}
 	}
-	return &survey{manifest: r.manifest, bytes: l.meta.bytes, entries: r.entries}
+	return &survey{manifest: r.manifest, bytes: l.meta.bytes, digest: l.meta.digest, entries: r.entries}
 }
 
 // takeSurvey returns what is known of a log that is about to be opened, or nil. It is good for one try: a

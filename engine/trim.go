@@ -124,7 +124,11 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	for _, l := range logs {
 		if l != nil && l.failed != nil && l.closed == nil && s.err == nil {
 			// What is read back has to be there first.
-			if err := j.until(func() bool { return l.inFlight == 0 || s.err != nil }); err != nil {
+			err := j.until(func() bool {
+				q.flushNow() // nothing else may ask for the fsync of a relaxed log's frames
+				return l.inFlight == 0 || s.err != nil
+			})
+			if err != nil {
 				return err
 			}
 			if s.err != nil {

@@ -266,6 +266,9 @@ func (l *Log) wrote(w *write) {
 			return
 		}
 	}
+	if w.op.Err == nil {
+		w.op.Err = w.segment.findChange()
+	}
 	err := w.op.Err
 	w.done = true
 	w.segment.pins--

@@ -162,6 +162,13 @@ type BlockingRunner interface {
 	Blocking(file File) func(*Operation)
 }
 
+// Finder is a Disk that can look up a file on the caller's thread.
+type Finder interface {
+	// Find is a Stat of one file, without Path and ModifiedNanos. The kernel caches the path of an open file, so for such a
+	// file it does not wait for the device. REQUIRES: not concurrent with Close.
+	Find(directory, name string) FileStatus
+}
+
 // Parker is a Disk whose Wait parks the goroutine instead of blocking in the kernel. Its owner should not be locked to a
 // thread, which would add two thread switches to each wake-up.
 type Parker interface {

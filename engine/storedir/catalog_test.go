@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/engine/segment"
 )
@@ -172,5 +173,19 @@ func TestCostOfACommitDoesNotGrow(t *testing.T) {
 	maps.DeleteFunc(got, func(_ string, entry Entry) bool { return entry.Deleted })
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the catalog has %d entries, want %d", len(got), len(want))
+	}
+}
+
+func TestRestoreGoesByTheContent(t *testing.T) {
+	w, dir := openCopy(t, "testdata/version2")
+	path := filepath.Join(dir, CatalogName)
+	older, err := os.ReadFile(path)
+	check(t, errors.Join(err, w.Commit(Catalog{"new": {ID: ID{1}}}), os.Chtimes(path, time.Time{}, time.Unix(1e9, 0))))
+	if restored, err := w.Restore(); restored || err != nil {
+		t.Errorf("after touch, restored %t: %v", restored, err)
+	}
+	check(t, os.WriteFile(path, older, fileMode))
+	if restored, err := w.Restore(); !restored || err != nil {
+		t.Errorf("after an older copy was put back, restored %t: %v", restored, err)
 	}
 }

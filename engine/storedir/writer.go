@@ -138,6 +138,9 @@ func (w *Writer) Restore() (restored bool, err error) {
 		return false, nil
 	case os.SameFile(found, w.catalog) && found.Size() == w.catalog.Size() && found.ModTime().Equal(w.catalog.ModTime()):
 		return false, nil
+	case w.catalog != nil && w.isIntact(): // touch and backup tools set the times of files
+		w.catalog = found
+		return false, nil
 	}
 	if err := w.rewrite(nil); err != nil {
 		return false, err
@@ -145,6 +148,16 @@ func (w *Writer) Restore() (restored bool, err error) {
 	w.reserve()
 	w.noteFile()
 	return true, nil
+}
+
+// isIntact reports whether the file has exactly the committed entries.
+func (w *Writer) isIntact() bool {
+	content, err := w.root.ReadFile(CatalogName)
+	if err != nil {
+		return false
+	}
+	_, found, err := decode(CatalogName, content)
+	return err == nil && found == w.header
 }
 
 func (w *Writer) noteFile() {

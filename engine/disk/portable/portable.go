@@ -122,6 +122,11 @@ func New(root string, options Options) (disk.Disk, error) {
 	return d, nil
 }
 
+// Find implements disk.Finder.
+func (d *Disk) Find(directory, name string) disk.FileStatus {
+	return system.Find(int(d.lock.Fd()), directory, name)
+}
+
 // lockRoot keeps other engines out: see package iolock. It accepts a file system that cannot lock directories.
 func lockRoot(root *os.Root) (*os.File, error) {
 	directory, err := root.Open(".")

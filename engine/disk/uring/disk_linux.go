@@ -99,6 +99,11 @@ func Over(maker Maker, root string, options Options) (disk.Disk, error) {
 	return d, nil
 }
 
+// Find implements disk.Finder.
+func (d *Disk) Find(directory, name string) disk.FileStatus {
+	return system.Find(d.rootFD, directory, name)
+}
+
 // openRoot opens the directory that root stands for once more, as a descriptor
 // for the ring's own calls.
 func openRoot(root *os.Root) (int, error) {

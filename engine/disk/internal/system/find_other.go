@@ -1,0 +1,16 @@
+//go:build !linux
+
+package system
+
+import (
+	"golang.org/x/sys/unix"
+
+	"ringlog/engine/disk"
+)
+
+// Find implements disk.Finder below the directory root.
+func Find(root int, directory, name string) disk.FileStatus {
+	var status unix.Stat_t
+	err := unix.Fstatat(root, directory+"/"+name, &status, 0)
+	return disk.FileStatus{Err: err, Inode: status.Ino, Bytes: status.Size}
+}

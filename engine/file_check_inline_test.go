@@ -1,0 +1,199 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/engine/segment"
+	"ringlog/record"
+)
+
+var (
+	appendSizes   = map[string]int{"small": 100, "large": 700 << 10}
+	appendConfigs = map[string]LogConfig{"durable": {}, "relaxed": {FlushMessages: 1000}}
+)
+
+// usedRig has a log in a real directory whose older records are in no journal, and that has just been checked.
+func usedRig(t *testing.T, config LogConfig) *rig {
+	r := newRig(t)
+	r.config = config
+	r.tune = func(o *Options) {
+		checkingFiles(o)
+		o.JournalBytes = 4 << 20
+	}
+	for range 2 {
+		if r.step != nil {
+			r.close()
+		}
+		r.start()
+		r.step.EnableStaging()
+		r.open()
+		r.fill(3, 1000)
+	}
+	return r
+}
+
+// forEachChangedSegment calls check for every kind of append, right after every mistake.
+func forEachChangedSegment(t *testing.T, check func(t *testing.T, prepare func() *rig, bytes int)) {
+	changes := maps.Clone(mistakes)
+	changes["directory removed"] = func(path string) error { return os.RemoveAll(filepath.Dir(path)) }
+	changes["directory renamed"] = func(path string) error { return os.Rename(filepath.Dir(path), filepath.Dir(path)+".away") }
+	for change, apply := range changes {
+		for size, bytes := range appendSizes {
+			for durability, config := range appendConfigs {
+				t.Run(fmt.Sprint(change, ",", size, ",", durability), func(t *testing.T) {
+					t.Parallel()
+					check(t, func() *rig {
+						r := usedRig(t, config)
+						if err := apply(filepath.Join(r.root, r.log.active.path())); err != nil {
+							t.Fatal(err)
+						}
+						return r
+					}, bytes)
+				})
+			}
+		}
+	}
+}
+
+// acknowledges appends a batch without letting a periodic check become due.
+func (r *rig) acknowledges(batch record.Batch) bool {
+	p := r.submit(batch)
+	r.settle()
+	return p.answered == 1 && p.Appends[0].Err == nil
+}
+
+func TestNoAppendIsAcknowledgedAfterItsSegmentWasChanged(t *testing.T) {
+	forEachChangedSegment(t, func(t *testing.T, prepare func() *rig, bytes int) {
+		r := prepare()
+		r.now += lookupInterval
+		if r.acknowledges(batchOf(1, 1, bytes, 1)) || !errors.Is(r.log.Failure(), ErrCorrupt) {
+			t.Errorf("the append is acknowledged, or the log's failure is %v", r.log.Failure())
+		}
+	})
+}
+
+// holds reports whether a file that still has a name contains the data.
+func (r *rig) holds(data []byte) (found bool) {
+	err := filepath.WalkDir(r.root, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || found {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		found = bytes.Contains(content, data)
+		return err
+	})
+	if err != nil {
+		r.Fatal(err)
+	}
+	return found
+}
+
+func TestAppendAboveTheLookupBudgetIsNotLostWithItsSegment(t *testing.T) {
+	forEachChangedSegment(t, func(t *testing.T, prepare func() *rig, bytes int) {
+		for _, stop := range []bool{true, false} {
+			r := prepare()
+			r.step.shards[0].fileCheck.spentUntil = time.Hour
+			batch := batchOf(0x5a5a, 1, bytes, 1)
+			records := append([]byte(nil), batch[len(batch)-90:]...)
+			if r.holds(records) {
+				t.Fatal("the batch is like an older one")
+			}
+			if !r.acknowledges(batch) {
+				continue
+			}
+			if stop {
+				_ = r.step.Close(t.Context()) // it reports the poisoned log
+			} else {
+				r.crash()
+			}
+			r.start()
+			r.pass(time.Second)
+			if !r.holds(records) {
+				t.Errorf("stopped cleanly %t: no file has the acknowledged batch", stop)
+			}
+		}
+	})
+}
+
+func TestNoAppendIsLostWithTheJournalOrTheStagingFile(t *testing.T) {
+	for _, name := range []string{segment.JournalName(0), segment.StageName(0)} {
+		for mistake, apply := range mistakes {
+			r := usedRig(t, appendConfigs["relaxed"])
+			if r.step.shards[0].stage.file.memory == nil {
+				t.Skip("no staging on this system")
+			}
+			if err := apply(filepath.Join(r.root, name)); err != nil {
+				t.Fatal(err)
+			}
+			r.now += lookupInterval
+			batch := batchOf(0x5a5a, 1, 100, 1)
+			records := append([]byte(nil), batch[len(batch)-90:]...)
+			if r.acknowledges(batch) && !r.holds(records) {
+				t.Errorf("%s was %s: no file has the acknowledged batch", name, mistake)
+			}
+		}
+	}
+}
+
+func TestLookupDoesNotAllocate(t *testing.T) {
+	r := usedRig(t, appendConfigs["relaxed"])
+	s := r.step.shards[0]
+	if n := testing.AllocsPerRun(10, func() { s.fileCheck.spentUntil = 0; s.fileCheck.lookUpFiles(r.log) }); n > 0 && s.disk.Info().Direct {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// routineChanges are what backup tools and administrators do to every file, without changing a byte.
+var routineChanges = map[string]func(path string) error{
+	"touch": func(path string) error { return os.Chtimes(path, time.Unix(1e9, 0), time.Unix(1e9, 0)) },
+	"chmod": func(path string) error { return os.Chmod(path, 0o640) },
+	"chown": func(path string) error { return os.Chown(path, os.Getuid(), os.Getgid()) },
+	"link":  func(path string) error { return errors.Join(os.Link(path, path+"~"), os.Remove(path+"~")) },
+	"read":  func(path string) error { _, err := os.ReadFile(path); return err },
+}
+
+func TestOnlyChangedContentIsReported(t *testing.T) {
+	changes := maps.Clone(routineChanges)
+	changes["overwrite"] = func(path string) error {
+		if filepath.Base(path) != segment.ManifestName {
+			return nil
+		}
+		content, err := os.ReadFile(path)
+		return errors.Join(err, os.WriteFile(path, make([]byte, len(content)), 0), routineChanges["touch"](path))
+	}
+	for name, apply := range changes {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, all := checkedRig(t)
+			r.pass(scrubFirst + 2*DefaultFileCheckInterval) // the first scrub writes log.meta
+			var messages strings.Builder
+			s := r.step.shards[0]
+			s.logger = slog.New(slog.NewTextHandler(&messages, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			version := r.log.meta.version
+			err := filepath.WalkDir(r.root, func(path string, entry fs.DirEntry, err error) error {
+				if err != nil || entry.IsDir() {
+					return err
+				}
+				return apply(path)
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.pass(2 * DefaultFileCheckInterval)
+			if changed := name == "overwrite"; (messages.Len() > 0) != changed || (r.log.meta.version != version) != changed {
+				t.Errorf("%s: log.meta went from version %d to %d, with these messages: %s", name, version, r.log.meta.version, &messages)
+			}
+			r.expectAfterCrash(append(all, r.fill(1, 10)...))
+		})
+	}
+}
