@@ -32,7 +32,7 @@ func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
 	}
 	facts := s.healthFacts()
 	facts.Settings, facts.Overrides = health.Settings(s.broker.Defaults()), health.Overrides(s.broker.Defaults())
-	probe, stored, partitions := s.health(context.Background()), s.engine.Metrics(), counted.partitions
+	probe, stored, partitions := withProblems(s.health(context.Background()), facts, true), s.engine.Metrics(), counted.partitions
 	disks, space := s.describeDisks()
 	return clusterview.Broker{
 		Node: s.config.nodeID, Version: s.config.Version, StartedAt: startedAt, Ready: probe.Ready, Healthy: probe.Healthy, Health: probe.Sentence, Facts: facts,

@@ -12,6 +12,7 @@ import (
 
 // health says how the broker is: what is wrong first, as people have to act on it. Alive is false only where a new
 // process would help: a broker with a log that failed, or one that still recovers, must not be restarted in a loop.
+// It names only what fails a probe; diagnose adds the other problems.
 func (s *Server) health(context.Context) endpoint.Health {
 	switch state(s.state.Load()) {
 	case stateStarting:
@@ -31,7 +32,7 @@ func (s *Server) health(context.Context) endpoint.Health {
 	if s.config.isController() {
 		return s.controllerHealth()
 	}
-	quorum, logs, rejectedTLS := s.metadataStatus(), s.engine.Metrics(), s.config.authority.RejectedTLS()
+	quorum, logs := s.metadataStatus(), s.engine.Metrics()
 	health := endpoint.Health{Alive: true, Ready: true, Healthy: true, Sentence: "serving", Details: map[string]any{
 		"node": s.config.nodeID, "cluster": s.identity.clusterID, "leader": quorum.LeaderID, "metadata_index": quorum.Applied,
 		"topics": s.controller.Image().TopicCount(), "logs": logs.Logs, "poisoned_logs": logs.PoisonedLogs, "offline_logs": s.broker.OfflineLogs(),
@@ -63,17 +64,6 @@ func (s *Server) health(context.Context) endpoint.Health {
 	case s.broker.OfflineLogs() > 0:
 		health.Healthy = false
 		health.Sentence = fmt.Sprintf("serving, but %d log(s) could not be opened and are offline; see the broker log", s.broker.OfflineLogs())
-	// These are for people: a restart, or traffic elsewhere, would not make them better.
-	case logs.SlowShards > 0:
-		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.Unresponsive.Round(time.Second))
-	case diskWait(&logs) >= engine.SlowAfter:
-		health.Sentence = fmt.Sprintf("serving; the disk is slow: requests queue for %v", diskWait(&logs).Round(time.Second))
-	case logs.DamagedRanges > 0:
-		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
-	case s.descriptors.connectionsWait():
-		health.Sentence = "serving; new connections wait for file descriptors: raise the limit of open files"
-	case len(rejectedTLS) > 0:
-		health.Sentence = describeRejectedTLS(rejectedTLS)
 	}
 	return health
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -90,9 +91,10 @@ func (s *Server) openReadySocket() {
 	}
 	var err error
 	s.closeReadySocket, err = readysocket.Listen(s.config.image.root, func() readysocket.Status {
-		health := s.health(context.Background())
-		damaged, _ := health.Details["damaged_ranges"].(int64) // only a broker that serves has them
-		return readysocket.Status{Ready: health.Ready, Sentence: health.Sentence, Healthy: health.Healthy, DamagedRanges: damaged}
+		health := s.diagnoseFor(context.Background(), true)
+		damaged, _ := health.Details["damaged_ranges"].(int64)      // only a broker that serves has them
+		problems, _ := json.Marshal(health.Details[problemsDetail]) // plain data always encodes
+		return readysocket.Status{Ready: health.Ready, Sentence: health.Sentence, Healthy: health.Healthy, DamagedRanges: damaged, Problems: problems}
 	})
 	if err != nil {
 		s.config.Logger.Warn("ringlog ready cannot check this node", "error", err)

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/admin/endpoint"
 	"ringlog/admin/health"
 	"ringlog/engine"
 	"ringlog/internal/adminwire"
@@ -75,6 +77,40 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.TierUnreadable, facts.TierSuperseded = remote.Unreadable(), remote.Superseded()
 	}
 	return facts
+}
+
+// problemsDetail is the key of a broker's problems in the details of /healthz.
+const problemsDetail = "problems"
+
+// diagnose is health with the problems that health.Rules find in this broker's own facts. Liveness and readiness probes
+// do without them, so that they stay cheap.
+func (s *Server) diagnose(ctx context.Context) endpoint.Health {
+	return s.diagnoseFor(ctx, s.mustHideNames(ctx))
+}
+
+func (s *Server) diagnoseFor(ctx context.Context, hideNames bool) endpoint.Health {
+	probe := s.health(ctx)
+	if s.config.isController() || probe.Details == nil { // it does not serve
+		return probe
+	}
+	return withProblems(probe, s.healthFacts(), hideNames)
+}
+
+func withProblems(probe endpoint.Health, facts *health.Broker, hideNames bool) endpoint.Health {
+	problems, sentences := facts.Problems(), []string{probe.Sentence}
+	for i := range problems {
+		if hideNames {
+			problems[i] = problems[i].WithoutNames()
+		}
+		sentences = append(sentences, problems[i].Summary)
+	}
+	if probe.Details != nil {
+		probe.Details[problemsDetail] = problems
+	}
+	if probe.Healthy { // otherwise it names the worst one
+		probe.Sentence = strings.Join(sentences, "; ")
+	}
+	return probe
 }
 
 // healthEncoder responds to adminwire.HealthTag.

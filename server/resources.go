@@ -42,7 +42,7 @@ func (s *Server) whenReady(list []endpoint.Resource) []endpoint.Resource {
 }
 
 func (s *Server) brokerResource(ctx context.Context, _ endpoint.Question) (any, error) {
-	health, stored, image := s.health(ctx), s.engine.Metrics(), s.broker.Image()
+	health, stored, image := s.diagnose(ctx), s.engine.Metrics(), s.broker.Image()
 	partitions := s.topics.look(s.broker, time.Now()).partitions
 	return &brokerShape{
 		Node: s.config.nodeID, Cluster: s.identity.clusterID, Kafka: s.Addr().String(), Advertised: s.advertised().String(),

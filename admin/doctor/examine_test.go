@@ -195,6 +195,9 @@ var stories = []story{
 		f.Broker.Healthy, f.Broker.Health = No, "serving, but 1 log(s) take no more records"
 	}, "health", Error, []string{"1 log(s)", "dump --verify"}},
 	{"a disk that has changed what was written", func(f *Facts) { f.Broker.DamagedRanges = 2 }, "health", Error, []string{"2 stored range(s) are damaged", "dump --verify"}},
+	{"a disk that hangs", func(f *Facts) {
+		f.Broker.Problems = []Problem{{Kind: "disk-stalled", Critical: true, Summary: "broker 1 waits", Advice: "Check the device."}}
+	}, "health", Error, []string{"broker 1 waits", "disk-stalled", "Check the device."}},
 	{"a quorum without a leader", func(f *Facts) { f.Broker.Controller = -1 }, "partitions", Error, []string{"no controller"}},
 	{"a broker is down", func(f *Facts) { f.Broker.Leaderless = 3 }, "partitions", Error, []string{"3 of 12"}},
 	{"a broker is behind", func(f *Facts) { f.Broker.Lagging = 4 }, "partitions", Warning, []string{"4 of 12"}},

@@ -227,11 +227,21 @@ type Broker struct {
 	Healthy       Answer `json:"healthy,omitempty"`
 	// DamagedRanges is how many ranges of stored records are fenced, by the same account.
 	DamagedRanges int64 `json:"damaged_ranges"`
+	// Problems are those of the broker and its cluster, as `cluster status` and /healthz report them.
+	Problems []Problem `json:"problems,omitempty"`
 	// Controller is the broker that answers for the metadata, -1 when there is none.
 	Controller int32 `json:"controller"`
 	Partitions int   `json:"partitions"`
 	Leaderless int   `json:"leaderless"` // partitions without a leader
 	Lagging    int   `json:"lagging"`    // partitions with fewer replicas in sync than there are
+}
+
+// Problem is a problem of package health.
+type Problem struct {
+	Kind     string `json:"kind"`
+	Critical bool   `json:"critical"`
+	Summary  string `json:"summary"`
+	Advice   string `json:"advice"`
 }
 
 // Controller is a dedicated controller as a broker sees it.

@@ -134,18 +134,25 @@ func examineControllers(f *Facts, l *list) {
 
 func examineHealth(f *Facts, l *list) {
 	const check = "health"
-	b := &f.Broker
+	b, before := &f.Broker, len(*l)
 	if b.DamagedRanges > 0 {
 		l.fail(check, fmt.Sprintf("%s says that %d stored range(s) are damaged and not served", b.HealthAddress, b.DamagedRanges),
 			"consumers that reach these records stop there; all other records are served",
 			"ringlog dump --verify --live lists the offsets; move consumers past them, and check the disk and its cables")
 	}
-	switch {
-	case b.Healthy == Yes && b.DamagedRanges == 0:
-		l.ok(check, "%s says: %s", b.HealthAddress, b.Health)
-	case b.Healthy == No:
+	if b.Healthy == No {
 		l.fail(check, b.HealthAddress+" says: "+b.Health, "the broker is degraded",
 			"the first error in its log names the partition and the cause; ringlog dump --verify --live checks the stored data")
+	}
+	for _, p := range b.Problems {
+		if p.Critical {
+			l.fail(check, p.Summary, "records are unavailable or at risk ("+p.Kind+")", p.Advice)
+		} else {
+			l.warn(check, p.Summary, "it needs attention before it affects clients ("+p.Kind+")", p.Advice)
+		}
+	}
+	if b.Healthy == Yes && len(*l) == before {
+		l.ok(check, "%s says: %s", b.HealthAddress, b.Health)
 	}
 }
 

@@ -9,11 +9,11 @@ import (
 
 // healthHandler answers with the state in the form that the asker prefers, and with 200 when well says so. Text
 // is the default because the first reader is a human with curl.
-func healthHandler(options *Options, well func(*Health) bool) http.Handler {
+func healthHandler(options *Options, state func(context.Context) Health, well func(*Health) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), options.RequestTimeout/2)
 		defer cancel()
-		health := options.Health(ctx)
+		health := state(ctx)
 		writeProbe(w, r, well(&health), health.Sentence, struct {
 			Alive    bool           `json:"alive"`
 			Ready    bool           `json:"ready"`

@@ -67,6 +67,8 @@ type Options struct {
 	Gatherer prometheus.Gatherer
 	// Health gives the state; it returns soon, at the latest when ctx ends. Required.
 	Health func(ctx context.Context) Health
+	// Diagnose, if set, replaces Health for /healthz. It may cost more.
+	Diagnose func(ctx context.Context) Health
 	// Probes are further health checks.
 	Probes []Probe
 	// Resources are served under /v1/.

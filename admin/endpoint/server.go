@@ -108,9 +108,13 @@ func builtInHandler(options *Options) http.Handler {
 	// Sooner than the server's own write timeout, or nobody would read why.
 	mux.Handle("GET /metrics", taking(nil, http.TimeoutHandler(metricsHandler(options), options.RequestTimeout*3/4, "admin: the metrics take too long\n")))
 	probeParameters := params.Texts("format")
-	mux.Handle("GET /livez", taking(probeParameters, healthHandler(options, func(h *Health) bool { return h.Alive })))
-	mux.Handle("GET /readyz", taking(probeParameters, healthHandler(options, func(h *Health) bool { return h.Ready })))
-	mux.Handle("GET /healthz", taking(probeParameters, healthHandler(options, func(h *Health) bool { return h.Healthy })))
+	diagnose := options.Diagnose
+	if diagnose == nil {
+		diagnose = options.Health
+	}
+	mux.Handle("GET /livez", taking(probeParameters, healthHandler(options, options.Health, func(h *Health) bool { return h.Alive })))
+	mux.Handle("GET /readyz", taking(probeParameters, healthHandler(options, options.Health, func(h *Health) bool { return h.Ready })))
+	mux.Handle("GET /healthz", taking(probeParameters, healthHandler(options, diagnose, func(h *Health) bool { return h.Healthy })))
 	for _, probe := range options.Probes {
 		parameters := probeParameters
 		if probe.BeginWait != nil {

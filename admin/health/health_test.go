@@ -45,7 +45,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{DiskWaitSeconds: 9, DiskSlow: true}), "disk-slow: broker 2 has a slow disk: requests queue for 9 s"},
 		{broker(Broker{DiskWaitSeconds: 9, DiskSlow: true, Disks: []Disk{{Path: "/a"}, {Path: "/b", WaitSeconds: 9}}}), "disk-slow: broker 2 has a slow disk: requests queue for 9 s on /b"},
 		{broker(Broker{Disks: []Disk{{Path: "/a", LatencyMillis: 149}, {Path: "/b", LatencyMillis: 200}}}), "disk-slow: broker 2 has a slow disk: commits take at least 200 ms on /b"},
-		{broker(Broker{DiskWaitSeconds: 5}), "disk-stalled: broker 2 has waited 5 s for a disk"},
+		{broker(Broker{DiskWaitSeconds: 5}), "disk-stalled: broker 2 has a disk that does not respond: it has waited 5 s"},
 		{broker(Broker{FailedLogs: 2, Withheld: []Withheld{{Path: "/a", Logs: 2}}}), "logs-withheld: broker 2 keeps 2 log(s) on /a offline, because they may be outdated copies"},
 		{broker(Broker{Damage: []adminwire.Damage{{Topic: "t", To: 9, State: adminwire.DamageLost}, {State: adminwire.DamageRepaired}}}),
 			"records-unreadable: broker 2 cannot read offsets 0 to 9 of t-0, and no replica is intact"},

@@ -69,7 +69,7 @@ var Rules = []Rule{
 	{Kind: "disk-full", Severity: Critical, doc: "operating/disks.md#when-a-disk-fails", summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == adminwire.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical, doc: "operating/disks.md#when-a-disk-fails",
 		broker: func(_ *Facts, b *Broker) string {
-			return when(b.DiskWaitSeconds >= diskWaitSecondsMax && !b.DiskSlow, "has waited %d s for a disk", b.DiskWaitSeconds)
+			return when(b.DiskWaitSeconds >= diskWaitSecondsMax && !b.DiskSlow, "has a disk that does not respond: it has waited %d s", b.DiskWaitSeconds)
 		},
 		remedy: "Check the device (dmesg, cloud volume status), and see what waits for it with `ringlog stalls`."},
 	{Kind: "corrupt-records", Severity: Critical, doc: "operating/disks.md#missing-and-corrupt-records",

@@ -59,6 +59,15 @@ func TestDamagedRecordsAreNamed(t *testing.T) {
 	if f := finding(t, report, "health"); f.Level != doctor.Error || !strings.Contains(f.Seen, "1 stored range(s) are damaged") || code != exitErrors {
 		t.Errorf("exit code %d, %+v", code, f)
 	}
+	for source, flags := range map[string][]string{
+		"the Kafka port": {"--kafka-addr", broker.Address, "--admin-addr", "off"},
+		"/healthz":       {"--kafka-addr", "127.0.0.1:0", "--admin-addr", broker.AdminAddress},
+	} {
+		report, _ := examined(t, append(flags, "--data-dir", broker.DataDirectory)...)
+		if !slices.ContainsFunc(report.Facts.Broker.Problems, func(p doctor.Problem) bool { return p.Critical }) {
+			t.Errorf("through %s alone, doctor finds %+v", source, report.Facts.Broker)
+		}
+	}
 }
 
 // TestVerifyNamesWhatAStartFences: without a journal a killed broker leaves a segment whose end only the segment itself knows. Whoever looks at

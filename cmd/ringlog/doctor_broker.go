@@ -16,6 +16,7 @@ import (
 
 	"ringlog/admin/clusterstatus"
 	"ringlog/admin/doctor"
+	"ringlog/admin/health"
 	"ringlog/internal/adminwire"
 	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/readysocket"
@@ -65,10 +66,35 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 		broker := &answer.Brokers[i]
 		b.Members = append(b.Members, app.examineMember(ctx, broker.NodeID, net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))))
 	}
+	if status, err := app.fetchDoctorStatus(ctx, client); err == nil { // the checks above report a cluster that does not respond
+		addProblems(b, status.Findings)
+	}
 	if answer.ClusterID == nil {
 		return ""
 	}
 	return *answer.ClusterID
+}
+
+func (app *application) fetchDoctorStatus(ctx context.Context, client *kgo.Client) (clusterstatus.Status, error) {
+	const rounds = 6 // of requests, if a second broker knows better
+	ctx, cancel := context.WithTimeout(ctx, rounds*app.timeout)
+	defer cancel()
+	return clusterstatus.Fetch(ctx, client, app.timeout)
+}
+
+// otherwiseChecked are the problems that doctor reports in its own checks, which also work with Kafka and without
+// the right to describe the cluster.
+var otherwiseChecked = []health.Kind{"no-controller", "controller-down", "partitions-offline", "partitions-under-replicated", "health-unknown"}
+
+// addProblems adds the problems whose kinds an earlier source has not reported.
+func addProblems(b *doctor.Broker, problems []health.Problem) {
+	earlier := b.Problems
+	for _, p := range problems {
+		known := slices.ContainsFunc(earlier, func(q doctor.Problem) bool { return q.Kind == string(p.Kind) })
+		if !known && !slices.Contains(otherwiseChecked, p.Kind) {
+			b.Problems = append(b.Problems, doctor.Problem{Kind: string(p.Kind), Critical: p.Severity == health.Critical, Summary: p.Summary, Advice: p.Advice()})
+		}
+	}
 }
 
 // askSeeds asks the addresses that were named for all that clients are told, one after the
@@ -149,7 +175,7 @@ func nodeID(ctx context.Context, broker *kgo.Broker, expected int32) int32 {
 }
 
 // healthBytesMax bounds what is read of an answer.
-const healthBytesMax = 64 << 10
+const healthBytesMax = 1 << 20
 
 // examineHealth asks the admin address how the broker is.
 func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, address, clusterID string) {
@@ -172,19 +198,21 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 		return // the admin address may be another's, or off
 	}
 	defer answer.Body.Close()
-	var health struct {
+	var probe struct {
 		Healthy  *bool  `json:"healthy"`
 		Sentence string `json:"sentence"`
 		Details  struct {
-			DamagedRanges int64 `json:"damaged_ranges"`
+			DamagedRanges int64            `json:"damaged_ranges"`
+			Problems      []health.Problem `json:"problems"`
 		} `json:"details"`
 	}
-	if err := json.NewDecoder(io.LimitReader(answer.Body, healthBytesMax)).Decode(&health); err != nil || health.Healthy == nil {
+	if err := json.NewDecoder(io.LimitReader(answer.Body, healthBytesMax)).Decode(&probe); err != nil || probe.Healthy == nil {
 		return // somebody else's
 	}
 	b.HealthAddress = fmt.Sprintf("%s/healthz", hostport.URL(address))
-	b.Health, b.Healthy = health.Sentence, doctor.AnswerOf(*health.Healthy)
-	b.DamagedRanges = health.Details.DamagedRanges
+	b.Health, b.Healthy = probe.Sentence, doctor.AnswerOf(*probe.Healthy)
+	b.DamagedRanges = probe.Details.DamagedRanges
+	addProblems(b, probe.Details.Problems)
 }
 
 // examineContainerHealth is examineHealth through the ready socket, which needs no port, certificate or login.
@@ -197,4 +225,8 @@ func (app *application) examineContainerHealth(ctx context.Context, b *doctor.Br
 	}
 	b.HealthAddress, b.Health, b.Healthy = "the node", status.Sentence, doctor.AnswerOf(status.Healthy)
 	b.DamagedRanges = status.DamagedRanges
+	var problems []health.Problem
+	if json.Unmarshal(status.Problems, &problems) == nil { // an older release sends none
+		addProblems(b, problems)
+	}
 }

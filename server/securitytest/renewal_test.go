@@ -44,7 +44,7 @@ func TestRenewalWithoutClientAuth(t *testing.T) {
 	renew("1", x509.ExtKeyUsageServerAuth)
 	renew("2", x509.ExtKeyUsageServerAuth)
 	await("/metrics", "\nringlog_security_tls_reload_failures 1") // without any new connection
-	await("/healthz", "TLS files on disk were rejected for PEER")
+	await("/healthz", "rejected the TLS files on disk for PEER")
 	if log := c.Nodes[0].LogTail(1000); !regexp.MustCompile(`level=ERROR.*clientAuth`).MatchString(log) {
 		t.Errorf("no error in the log:\n%s", log)
 	}

@@ -30,9 +30,10 @@ const (
 type Status struct {
 	Ready    bool   `json:"ready"`
 	Sentence string `json:"sentence"`
-	// Healthy and DamagedRanges are those of /healthz.
-	Healthy       bool  `json:"healthy"`
-	DamagedRanges int64 `json:"damaged_ranges"`
+	// Healthy, DamagedRanges and Problems are those of /healthz.
+	Healthy       bool            `json:"healthy"`
+	DamagedRanges int64           `json:"damaged_ranges"`
+	Problems      json.RawMessage `json:"problems,omitempty"`
 }
 
 func address(root string) string {
