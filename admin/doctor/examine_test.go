@@ -198,6 +198,9 @@ var stories = []story{
 	{"a disk that hangs", func(f *Facts) {
 		f.Broker.Problems = []Problem{{Kind: "disk-stalled", Critical: true, Summary: "broker 1 waits", Advice: "Check the device."}}
 	}, "health", Error, []string{"broker 1 waits", "disk-stalled", "Check the device."}},
+	{"a disk that fills up", func(f *Facts) {
+		f.Broker.Problems = []Problem{{Kind: "disk-nearly-full", Summary: "disk /d is at least 85% full", Advice: "Add space."}}
+	}, "health", Warning, []string{"85% full", "disk-nearly-full", "Add space."}},
 	{"a quorum without a leader", func(f *Facts) { f.Broker.Controller = -1 }, "partitions", Error, []string{"no controller"}},
 	{"a broker is down", func(f *Facts) { f.Broker.Leaderless = 3 }, "partitions", Error, []string{"3 of 12"}},
 	{"a broker is behind", func(f *Facts) { f.Broker.Lagging = 4 }, "partitions", Warning, []string{"4 of 12"}},
