@@ -125,12 +125,14 @@ func TestAppendAboveTheLookupBudgetIsNotLostWithItsSegment(t *testing.T) {
 	})
 }
 
+const noStaging = "this system cannot map a staging file; the test runs on Linux 5.14 and later"
+
 func TestNoAppendIsLostWithTheJournalOrTheStagingFile(t *testing.T) {
 	for _, name := range []string{segment.JournalName(0), segment.StageName(0)} {
 		for mistake, apply := range mistakes {
 			r := usedRig(t, appendConfigs["relaxed"])
 			if r.step.shards[0].stage.file.memory == nil {
-				t.Skip("no staging on this system")
+				t.Skip(noStaging)
 			}
 			if err := apply(filepath.Join(r.root, name)); err != nil {
 				t.Fatal(err)
