@@ -28,9 +28,11 @@ type shareGroup struct {
 	machine *Machine
 	group   *group
 
-	// epoch rises with every change of the members, or of their topics and leaders; topicsHash is of the latter.
+	// epoch rises with every change of the members, of their topics, or of the leaders of those.
 	epoch      int32
 	topicsHash int64
+	// leadersHash is not stored, because each member is told its assignment after a load. It is 0 until it is needed.
+	leadersHash uint64
 	// imageIndex is that of the image from which topicsHash was computed, or 0.
 	imageIndex uint64
 	members    map[string]*shareMember
@@ -132,19 +134,21 @@ func (g *shareGroup) remove(c call, member *shareMember) {
 
 // refresh raises the epoch if the members have changed, their topics, or the leaders of those.
 func (g *shareGroup) refresh(c call, membersChanged bool) {
-	image, hash := g.machine.image, g.topicsHash
+	image, hash, leadersChanged := g.machine.image, g.topicsHash, false
 	if g.imageIndex != image.Index || membersChanged {
-		h := fnv.New64a()
+		h, leaders := fnv.New64a(), fnv.New64a()
 		for _, name := range g.topics() {
 			if topic, ok := image.Topic(name); ok {
 				h.Write(binary.BigEndian.AppendUint32(slices.Clone(topic.ID[:]), uint32(len(topic.Partitions))))
-				hashLeaders(h, topic)
+				hashLeaders(leaders, topic)
 			}
 		}
 		g.imageIndex, hash = image.Index, int64(h.Sum64())
+		leadersChanged = g.leadersHash != 0 && g.leadersHash != leaders.Sum64()
+		g.leadersHash = leaders.Sum64()
 		g.trackTopics(c)
 	}
-	if membersChanged || hash != g.topicsHash {
+	if membersChanged || leadersChanged || hash != g.topicsHash {
 		g.epoch, g.topicsHash = g.epoch+1, hash
 		c.store(shareGroupKey(g.group.id), g.encode())
 	}
