@@ -1,95 +1,87 @@
 package broker_test
 
 import (
+	"errors"
+	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ringlog/broker"
 	"ringlog/group/share"
+	"ringlog/meta"
 )
 
-// watchers starts sessions that each watch for one record, and returns those whose watch has found some.
-func (q queueRig) watchers(count int) <-chan worker {
-	offered := make(chan worker, count)
-	for range count {
-		w := q.worker(1)
-		w.expect(0, "") // passes the session's barrier
-		go func() {
-			records := w.Fetch(q.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{q.orders}, RecordsMax: 1, Wait: time.Hour, Watch: true})
-			if records.Release(); records.Offered {
-				offered <- w
-			}
-		}()
-		synctest.Wait()
-	}
-	return offered
-}
-
-func (q queueRig) wantOffers(offered <-chan worker, want int, when string) {
-	q.Helper()
-	if synctest.Wait(); len(offered) != want {
-		q.Fatalf("%s, %d watches have ended, want %d", when, len(offered), want)
-	}
-}
-
-// produceAndAwaitOffer returns at the moment at which the first watch ends.
-func (q queueRig) produceAndAwaitOffer(offered <-chan worker, keys ...string) worker {
-	q.nodes[1].send(keyed(keys...))
-	return <-offered
-}
-
-func TestRecordsEndAsManyWatchesAsTheyNeed(t *testing.T) {
-	withQueue(t, nil, func(q queueRig) {
-		offered := q.watchers(20)
-		first := q.produceAndAwaitOffer(offered, "a", "b", "c")
-		q.wantOffers(offered, 2, "besides the first")
-		first.DeclineOffer()
-		q.wantOffers(offered, 3, "after one declined")
-		(<-offered).Close()
-		q.wantOffers(offered, 3, "after one closed")
-		(<-offered).expect(0, "0-2#1")
-		settle()
-		q.wantOffers(offered, 2, "after the records were taken")
-	})
-}
-
-func TestFrozenWatchersDelayARecordLittle(t *testing.T) {
-	withQueue(t, nil, func(q queueRig) {
-		offered := q.watchers(100)
-		q.produceAndAwaitOffer(offered, "a")
-		time.Sleep(time.Second)
-		q.wantOffers(offered, 99, "after a second without a response")
-	})
-}
-
-func TestBlockedKeysEndNoWatch(t *testing.T) {
-	withQueue(t, []string{"ringlog.share.ordering=key"}, func(q queueRig) {
-		w := q.worker(1)
-		q.produce("a", "a", "a", "a")
-		w.expect(time.Second, "0-0#1")
-		offered := q.watchers(5)
-		q.wantOffers(offered, 0, "while the key is locked")
-		go w.ack(0, 0, share.Accept)
-		next := <-offered
-		q.wantOffers(offered, 0, "besides the first")
-		next.expect(0, "1-1#1")
-		settle()
-	})
-}
-
-func TestWatchesGetWhatLockingFetchesLeave(t *testing.T) {
-	withQueue(t, nil, func(q queueRig) {
-		offered := q.watchers(1)
-		locked := make(chan string)
-		w := q.worker(1)
-		go func() { locked <- w.fetch(time.Hour) }()
-		settle()
-		q.nodes[1].send(keyed("a"))
-		if got := <-locked; got != "0-0#1" {
-			q.Fatalf("the waiting fetch got %q", got)
+// postponeAll postpones the jobs that arrive within a second, the odd ones twice as long, and counts them.
+func (w worker) postponeAll(delay time.Duration) (jobs int) {
+	for {
+		records := w.Fetch(w.q.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{w.q.orders}, RecordsMax: 500, BytesMax: 1 << 20, Exact: true, Wait: time.Second})
+		records.Release()
+		if len(records.Parts) == 0 {
+			return jobs
 		}
-		q.wantOffers(offered, 0, "after a locking fetch took the record")
-		q.produceAndAwaitOffer(offered, "b").expect(0, "1-1#1")
+		var acks []share.Ack
+		for _, a := range records.Parts[0].Acquired {
+			for offset := a.First; offset <= a.Last; offset++ {
+				acks = append(acks, share.Ack{First: offset, Last: offset, Type: share.Postpone, DelayMillis: delay.Milliseconds() << (offset % 2)})
+			}
+		}
+		w.q.check(records.Parts[0].Err)
+		w.q.check(w.try(acks...))
+		jobs += len(acks)
+	}
+}
+
+func TestWaitingJobsSurviveAFailoverAndUseNoLocks(t *testing.T) {
+	const jobs = 3000
+	withQueue(t, nil, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.FeatureWaitingJobs.Level() - 1})
+		q.produce(slices.Repeat([]string{"k"}, jobs)...)
+		w := q.worker(1)
+		if got := w.postponeAll(time.Minute); got != 2000 {
+			t.Fatalf("before the finalization, %d jobs were postponed", got)
+		}
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		if got := w.postponeAll(time.Minute); got != jobs-2000 {
+			t.Fatalf("after the finalization, %d more jobs were postponed", got)
+		}
+		w.Close()
+		q.elect("orders", 3)
+		q.elect(meta.OffsetsTopic, 1)
+		expectCounts := func(waiting, backedOff int64) {
+			t.Helper()
+			if p := q.describe(); p.Start != 0 || p.Waiting != waiting || p.BackedOff != backedOff {
+				t.Fatalf("%+v, want %d waiting and %d backed off", p, waiting, backedOff)
+			}
+		}
+		expectCounts(0, jobs)
+		exported, err := q.nodes[2].ExportQueue(q.Context(), queueID, func(string) bool { return false })
+		if ranges := exported[q.orders.Topic][0].Unfinished; err != nil || len(ranges) != jobs {
+			t.Fatalf("a mirror gets %d ranges: %v", len(ranges), err)
+		}
+		<-time.After(90 * time.Second)
+		expectCounts(jobs/2, jobs/2)
+		w = q.worker(3)
+		if got := w.postponeAll(time.Hour); got != jobs/2 {
+			t.Fatalf("%d jobs were due", got)
+		}
+		if got := w.fetch(time.Minute); len(got) < 5 || got[:5] != "1-1#1" { // the timer wakes the fetch
+			t.Fatalf("fetched %.40q", got)
+		}
+	})
+}
+
+func TestUndeliveredJobsKeepTheirAttempts(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.produce("a", "b")
+		request := broker.ShareFetch{Partitions: []broker.SharePartition{q.orders}, RecordsMax: 1, BytesMax: 1 << 20, Exact: true, Wait: time.Second}
+		w := q.worker(1)
+		w.Fetch(q.Context(), request).Release()
+		withheld := w.Fetch(q.Context(), request)
+		withheld.Withhold(&withheld.Parts[0], errors.New("access was revoked"))
+		withheld.Release()
+		unsent := w.Fetch(q.Context(), request)
+		w.Close()
+		unsent.Release()
+		q.worker(1).expect(time.Second, "0-0#2 1-1#1") // only the first has reached the worker
 	})
 }

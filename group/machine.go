@@ -97,7 +97,7 @@ func (m *Machine) Replay(record coord.Record) error {
 		return m.replayClassic(record)
 	case version == keyPendingOffset, version == keyTransaction:
 		return m.replayTransaction(version, record)
-	case keyShareGroup <= version && version <= keyShareTopic, version == keyShareDead:
+	case keyShareGroup <= version && version <= keyShareTopic, version == keyShareDead, version == keyShareWaiting:
 		return m.replayShare(version, record)
 	case keyStreamsGroup <= version && version <= keyStreamsMember:
 		return m.replayStreams(version, record)

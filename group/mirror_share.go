@@ -108,6 +108,9 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	}
 	s, _ := g.stateOf(topic, p.Partition)
 	stored, err := share.Restore(s.Snapshot)
+	if err == nil {
+		stored.RestoreWaiting(g.waiting.list(s.id()))
+	}
 	if s.isLocal() {
 		if result.Local = true; err != nil {
 			return err
@@ -117,15 +120,20 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 		return nil
 	}
 	changed := err != nil || !stored.Progress().SameJobs(p.Progress)
+	if m.image.Finalized(meta.FeatureWaitingJobs) {
+		copied.ParkImported()
+	}
+	waiting := copied.WaitingPages()
 	next := ShareState{Topic: s.Topic, Partition: s.Partition}
 	next.Snapshot, _ = copied.Snapshot()
 	next.Marks = copied.Marks()
 	if m.image.Finalized(meta.FeatureDeadJobs) {
-		g.replaceDeadPages(c, s.id(), copied.DeadPages())
+		g.dead.replace(c, s.id(), copied.DeadPages())
 		changed = changed || stored.Status(0, 0).Dead != copied.Status(0, 0).Dead
 	}
 	// After the promotion, a newer epoch could hide that the log has lost records.
-	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks)) {
+	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks) || !g.waiting.equal(s.id(), waiting)) {
+		g.waiting.replace(c, s.id(), waiting)
 		s.ShareState, s.leaderEpoch, s.firstPartitions = next, mirroredEpoch, beganAsCopy
 		g.storeState(c, s)
 	}

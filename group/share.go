@@ -43,10 +43,8 @@ type shareGroup struct {
 
 	// states are sorted by topic id and partition.
 	states []*shareState
-	// dead has the pages of dead jobs of each state, by id.
-	dead map[sharePartitionID]map[int64][]byte
-	// deadBytes is their part of heldBytes.
-	deadBytes int
+	// dead and waiting have the pages of the states.
+	dead, waiting sharePages
 	// known has the topic names that the group uses or has used.
 	known map[string]shareTopic
 	// namesLostMillis is when the group found that known may be incomplete, or 0.
@@ -99,8 +97,8 @@ func (m *Machine) makeShareGroup(id string) *shareGroup {
 	g := m.makeGroup(id)
 	if g.share == nil {
 		g.streams = nil // a salvaged log may lack its tombstone
-		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}, known: map[string]shareTopic{},
-			dead: map[sharePartitionID]map[int64][]byte{}}
+		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}, known: map[string]shareTopic{}}
+		g.share.dead, g.share.waiting = newSharePages(g.share, keyShareDead), newSharePages(g.share, keyShareWaiting)
 	}
 	return g.share
 }

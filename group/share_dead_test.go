@@ -68,7 +68,7 @@ func TestDeadJobsLastAsLongAsTheirState(t *testing.T) {
 				stored[string(record.Key)] = record.Value != nil
 			}
 		}
-		if hasPage := stored[string(shareDeadKey("workers", sharePartitionID{topic: topic}, 0))]; hasPage != (c.want > 0) {
+		if hasPage := stored[string(sharePageKey(keyShareDead, "workers", sharePartitionID{topic: topic}, 0))]; hasPage != (c.want > 0) {
 			t.Errorf("%s: the log has a page: %t", name, hasPage)
 		}
 		if r.restart(); r.deadJobs(t, topic) != c.want {
@@ -108,7 +108,7 @@ func TestMirrorFollowsDeadJobs(t *testing.T) {
 func TestDeadJobsAndDefaultsMatchTheFixture(t *testing.T) {
 	g := shareGroup{epoch: 3, topicsHash: 7, defaults: meta.QueueDefaultsRinglog}
 	page := rejectedJobs(t).DeadPages()[0]
-	written := fmt.Sprintf("%x %x\n%x %x\n", shareDeadKey("workers", sharePartitionID{meta.TopicID{1}, 3}, 2), encodeDeadPage(page.Data), shareGroupKey("workers"), g.encode())
+	written := fmt.Sprintf("%x %x\n%x %x\n", sharePageKey(keyShareDead, "workers", sharePartitionID{meta.TopicID{1}, 3}, 2), encodeDeadPage(page.Data), shareGroupKey("workers"), g.encode())
 	if fixture, err := os.ReadFile("testdata/share-dead-v0.hex"); err != nil || string(fixture) != written {
 		t.Fatalf("the records differ from the fixture (%v):\n%s", err, written)
 	}

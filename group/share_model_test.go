@@ -91,7 +91,9 @@ type shareModel struct {
 	*offsetsRig
 	random   *rand.Rand
 	settings share.Settings
-	records  []*modelRecord
+	// parks says that waiting jobs are parked, and so not limited by the record locks.
+	parks   bool
+	records []*modelRecord
 	// The log is readable from start to end, and the group began at initial.
 	start, end, initial int64
 
@@ -111,6 +113,7 @@ func runShareModel(t *testing.T, seed uint64) (violations map[string]string) {
 	m := &shareModel{offsetsRig: newShareRig(t), random: rand.New(rand.NewPCG(seed, 0)), violations: map[string]string{}}
 	m.settings = share.Settings{LockMillis: 1000, DeliveryLimit: 4, RecordLocks: 12, BackoffMillis: int64(seed % 3 * 100), BackoffMaxMillis: 500,
 		Ordered: seed%2 == 0, DeadLetters: true, Renew: true}
+	m.parks = seed%8 < 6
 	m.heartbeat("m", JoinEpoch, "jobs")
 	m.load()
 	for range 400 {
@@ -168,7 +171,12 @@ func (m *shareModel) step() {
 	default:
 		m.disturb(o)
 	}
-	m.require(o.Status(m.now, 0).Lag() <= 2*m.settings.RecordLocks+modelBatchMax, bounded, "unfinished: %+v", o.Status(m.now, 0))
+	s := o.Status(m.now, 0)
+	limited := s.Lag()
+	if len(o.WaitingPages()) > 0 {
+		limited = s.InFlight + s.DeadPending
+	}
+	m.require(limited <= 2*m.settings.RecordLocks+modelBatchMax, bounded, "unfinished: %+v", s)
 }
 
 func (m *shareModel) produce() {
@@ -238,6 +246,9 @@ func (m *shareModel) load() {
 	if err != nil {
 		m.Fatal(err)
 	}
+	o.RestoreWaiting(loaded.Waiting)
+	m.require(len(o.WaitingChanges()) == 0, staleStore, "the pages of waiting jobs do not match the snapshot")
+	o.KeepWaiting = m.parks
 	if _, epoch := o.Position(); epoch >= 0 {
 		if at := slices.IndexFunc(m.records, func(r *modelRecord) bool { return r.epoch > epoch }); at >= 0 {
 			o.Truncate(int64(at))
@@ -252,7 +263,7 @@ func (m *shareModel) load() {
 }
 
 func (m *shareModel) send(o *modelOwner) {
-	s := modelStore{o, ShareState{Topic: modelTopic, Token: o.token}}
+	s := modelStore{o, ShareState{Topic: modelTopic, Token: o.token, Waiting: o.WaitingChanges()}}
 	s.Snapshot, s.Sequence = o.Snapshot()
 	m.flying = append(m.flying, s)
 }
@@ -368,8 +379,12 @@ func (m *shareModel) acknowledge(o *modelOwner, holder share.Holder) {
 	if m.random.IntN(8) > 0 {
 		holder = o.locks[first].holder
 	}
-	kinds := []share.AckType{share.Accept, share.Accept, share.Release, share.Release, share.Release, share.Reject, share.Renew}
-	m.apply(o, holder, share.Ack{First: first, Last: first + m.random.Int64N(5)/3, Type: kinds[m.random.IntN(len(kinds))]})
+	kinds := []share.AckType{share.Accept, share.Accept, share.Release, share.Release, share.Release, share.Reject, share.Renew, share.Postpone, share.Postpone}
+	ack := share.Ack{First: first, Last: first + m.random.Int64N(5)/3, Type: kinds[m.random.IntN(len(kinds))]}
+	if ack.Type == share.Postpone {
+		ack.DelayMillis = m.random.Int64N(4) * 300
+	}
+	m.apply(o, holder, ack)
 }
 
 func (m *shareModel) apply(o *modelOwner, holder share.Holder, ack share.Ack) {
@@ -396,6 +411,10 @@ func (m *shareModel) apply(o *modelOwner, holder share.Holder, ack share.Ack) {
 		if ack.Type == share.Release {
 			v.dueMillis = m.now + min(m.settings.BackoffMillis<<max(lock.count-1, 0), m.settings.BackoffMaxMillis)
 		}
+		if ack.Type == share.Postpone {
+			v.count--
+			v.dueMillis = m.now + ack.DelayMillis
+		}
 		v.record.worked = v.record.worked || ack.Type == share.Accept
 		o.pending = append(o.pending, v)
 	}
@@ -419,7 +438,7 @@ func (m *shareModel) drain() {
 	m.end = int64(len(m.records))
 	m.load()
 	o := m.owners[len(m.owners)-1]
-	for round := 0; o.Status(m.now, m.end).Lag() > 0 && round < 5*len(m.records); round++ {
+	for round := 0; o.Status(m.now, m.end).Lag() > 0 && round < 5*len(m.records)+20; round++ {
 		m.now += 100
 		o.Tick(m.now)
 		for _, a := range m.fetch(o, 1) {

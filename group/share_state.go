@@ -27,6 +27,8 @@ type ShareState struct {
 	Marks []byte `json:",omitempty"`
 	// Dead has the changed pages of dead jobs in a StoreShare, and all pages in the answer to ReadShareState.
 	Dead []share.DeadPage `json:",omitempty"`
+	// Waiting has the pages of waiting jobs in the same way.
+	Waiting []share.WaitingPage `json:",omitempty"`
 	// Written is set if the position lacks a leader epoch and does not follow a mirror. Only a standalone broker uses it.
 	Written *share.Written `json:"-"`
 }
@@ -108,7 +110,8 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 			return false
 		}
 		g.heldBytes -= shareStateHeldBytes + s.variableBytes()
-		g.replaceDeadPages(c, s.id(), nil)
+		g.dead.replace(c, s.id(), nil)
+		g.waiting.replace(c, s.id(), nil)
 		c.store(shareStateKey(g.group.id, s.Topic, s.Partition), nil)
 		return true
 	})
@@ -143,6 +146,7 @@ type ShareLoaded struct {
 	Snapshot []byte
 	Marks    []byte
 	Dead     []share.DeadPage
+	Waiting  []share.WaitingPage
 	Defaults meta.QueueDefaults
 	// Added says that the partition was created after the group began to use its topic.
 	Added bool
@@ -157,7 +161,7 @@ func (r *LoadShare) step(m *Machine, c call) {
 		return
 	}
 	g := m.group(r.GroupID).share
-	c.answer(&ShareLoaded{Snapshot: s.Snapshot, Marks: s.Marks, Dead: g.deadPages(s.id()), Defaults: g.defaults,
+	c.answer(&ShareLoaded{Snapshot: s.Snapshot, Marks: s.Marks, Dead: g.dead.list(s.id()), Waiting: g.waiting.list(s.id()), Defaults: g.defaults,
 		Written: s.Written, Added: s.Partition >= s.firstPartitions})
 }
 
@@ -203,6 +207,8 @@ type ShareStored struct {
 	Fenced []bool
 	// DeadBytesMax has, by the index of a state, the size to which its dead jobs must shrink.
 	DeadBytesMax map[int]int `json:",omitempty"`
+	// WaitingFull says that the group's pages of waiting jobs must not grow.
+	WaitingFull bool `json:",omitempty"`
 }
 
 func (r *StoreShare) step(m *Machine, c call) {
@@ -220,6 +226,7 @@ func (r *StoreShare) step(m *Machine, c call) {
 			answer.DeadBytesMax[i] = bytes
 		}
 	}
+	answer.WaitingFull = err == nil && g.waitingFull(c)
 	c.answer(answer)
 }
 
@@ -230,8 +237,9 @@ func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
 	}
 	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
 		stored.inherit(g.machine.image)
-		g.storeDeadChanges(c, s.id(), s.Dead)
-		s.Dead = nil
+		g.dead.storeChanges(c, s.id(), s.Dead)
+		g.waiting.storeChanges(c, s.id(), s.Waiting)
+		s.Dead, s.Waiting = nil, nil
 		stored.ShareState = s
 		g.storeState(c, stored)
 	}
@@ -348,8 +356,9 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		}
 		topic, _ := m.image.TopicByID(o.Topic)
 		s, _ := g.stateOf(topic, o.Partition)
-		reset := share.Reset(o.Offset, epoch, s.Marks, g.deadPages(s.id()))
-		g.replaceDeadPages(c, s.id(), reset.DeadPages())
+		reset := share.Reset(o.Offset, epoch, s.Marks, g.dead.list(s.id()))
+		g.dead.replace(c, s.id(), reset.DeadPages())
+		g.waiting.replace(c, s.id(), nil)
 		s.Snapshot, _ = reset.Snapshot()
 		s.Sequence = 0
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, reset.Marks()

@@ -12,11 +12,12 @@ import (
 
 // The records of a share group are Ringlog's own; docs/internals/format/share.md has their layout.
 const (
-	keyShareGroup  = 10_002
-	keyShareMember = 10_003
-	keyShareState  = 10_004
-	keyShareTopic  = 10_005
-	keyShareDead   = 10_009
+	keyShareGroup   = 10_002
+	keyShareMember  = 10_003
+	keyShareState   = 10_004
+	keyShareTopic   = 10_005
+	keyShareDead    = 10_009
+	keyShareWaiting = 10_010
 
 	valueShare = 0
 )
@@ -44,8 +45,8 @@ func shareTopicKey(group, name string) []byte {
 	return appendString(shareKey(keyShareTopic, group), name)
 }
 
-func shareDeadKey(group string, id sharePartitionID, page int64) []byte {
-	key := append(shareKey(keyShareDead, group), id.topic[:]...)
+func sharePageKey(keyType uint16, group string, id sharePartitionID, page int64) []byte {
+	key := append(shareKey(keyType, group), id.topic[:]...)
 	key = binary.BigEndian.AppendUint32(key, uint32(id.partition))
 	return binary.BigEndian.AppendUint64(key, uint64(page))
 }
@@ -135,7 +136,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		name = key.shortText()
 	case keyShareState:
 		s.Topic, s.Partition = [16]byte(key.take(16)), key.int32()
-	case keyShareDead:
+	case keyShareDead, keyShareWaiting:
 		s.Topic, s.Partition, page.ID = [16]byte(key.take(16)), key.int32(), key.int64()
 	}
 	if key.failed {
@@ -153,9 +154,9 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	case keyShareGroup:
 		g.epoch, g.topicsHash = value.int32(), value.int64()
 		g.defaults = meta.QueueDefaultsKafka
-	case keyShareDead:
+	case keyShareDead, keyShareWaiting:
 		page.Data = slices.Clone(value.take(value.count(1)))
-		g.putDeadPage(s.id(), page)
+		g.pagesOf(version).put(s.id(), page)
 	case keyShareMember:
 		g.put(&shareMember{id: name, joinedEpoch: value.int32(), rack: value.text(), clientID: value.text(), clientHost: value.text(), names: sortedNames(value.texts())})
 	case keyShareTopic:
@@ -200,8 +201,8 @@ func (m *Machine) replayShareTombstone(version int16, id, name string, s *shareS
 		g.forget(name)
 	case keyShareTopic:
 		g.removeTopic(name)
-	case keyShareDead:
-		g.putDeadPage(s.id(), page)
+	case keyShareDead, keyShareWaiting:
+		g.pagesOf(version).put(s.id(), page)
 	case keyShareState:
 		if at, found := g.findState(s.Topic, s.Partition); found {
 			g.heldBytes -= shareStateHeldBytes + g.states[at].variableBytes()

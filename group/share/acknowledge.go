@@ -106,6 +106,7 @@ func (p *Partition) apply(r *run, a *Ack) {
 		p.Counts.Postponed += r.size()
 		r.count--
 		p.putBack(r, a.DelayMillis)
+		r.postponed = a.DelayMillis > 0
 	case Release:
 		p.Counts.Released += r.size()
 		delayMillis := a.DelayMillis

@@ -37,15 +37,29 @@ type Request struct {
 func (r *Request) Taken() int64 { return r.taken }
 
 // Want returns the first offset at or after from for which Acquire needs the batch. The readable log ends at end.
+// It also parks and resumes waiting jobs, which asks for a store.
 func (p *Partition) Want(from, end int64) (offset int64, ok bool) {
 	p.reorder()
+	p.park()
+	fresh := func() bool { return from <= p.next && p.next < end && p.admits() }
+	r := p.firstWanted(from, end)
+	if r == nil && p.resume(fresh()) {
+		r = p.firstWanted(from, end)
+	}
+	if r == nil {
+		return p.next, fresh()
+	}
+	offset = max(r.first, from)
+	return offset, offset < end
+}
+
+func (p *Partition) firstWanted(from, end int64) *run {
 	for i := p.search(from); i < len(p.runs) && p.runs[i].first < end; i++ {
 		if r := &p.runs[i]; p.eligible(r) || p.settings.Ordered && !r.keyed {
-			offset = max(r.first, from)
-			return offset, offset < end
+			return r
 		}
 	}
-	return p.next, from <= p.next && p.next < end && p.admits()
+	return nil
 }
 
 func (p *Partition) admits() bool { return p.room() > 0 && !p.tooRecent(p.nextTimestamp) }
@@ -91,14 +105,15 @@ func (p *Partition) AwaitsAck(holder Holder, end int64) bool {
 	if p.Occupied(holder) {
 		return true
 	}
-	if full := p.room() <= 0 && p.next < end; !full && !p.settings.Ordered {
+	more := p.next < end || p.waiting.followers > 0 || p.mayHaveDue(&p.waiting.waitingSummary)
+	if full := p.room() <= 0 && more; !full && !p.settings.Ordered {
 		return false
 	}
 	holds := slices.ContainsFunc(p.runs, func(r run) bool { return r.state == acquired && r.holder == holder })
 	if _, deliverable := p.Want(0, end); !holds || deliverable {
 		return false
 	}
-	return p.Status(p.nowMillis, end).Waiting > 0
+	return more || slices.ContainsFunc(p.runs, func(r run) bool { return r.state == available && r.untilMillis <= p.nowMillis })
 }
 
 func (p *Partition) noteLastAttempt(r *run) {
@@ -183,7 +198,8 @@ func (p *Partition) admit(b *Batch, r *Request) {
 		}
 		added := run{first: first, last: min(last, first+room-1)}
 		if p.settings.Ordered {
-			added.key, added.keyed, added.blocked = key, true, p.order.add(key)
+			added.key, added.keyed = key, true
+			p.place(&added)
 		}
 		p.runs, p.next = appendRun(p.runs, added), added.last+1
 		p.unfinished += added.size()

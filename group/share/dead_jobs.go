@@ -3,7 +3,6 @@ package share
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -54,11 +53,6 @@ type DeadList struct {
 	ExactFrom *int64 `json:"exact_from,omitempty"`
 }
 
-type deadChange struct {
-	data     []byte
-	sequence uint64
-}
-
 type deadJobs struct {
 	// pages are ascending, disjoint and not empty.
 	pages []deadPage
@@ -70,8 +64,7 @@ type deadJobs struct {
 	nextID int64
 	// mixedIn counts the offsets that have joined a Mixed range without being dead, since TakeMixedIn.
 	mixedIn int64
-	// changes has, by id, the pages that no committed store has.
-	changes map[int64]deadChange
+	changes pageChanges
 }
 
 // search returns the index of the first page that ends at or after offset.
@@ -115,13 +108,10 @@ func (d *deadJobs) count(page *deadPage, sign int) {
 // replaceDeadPages puts runs in the place of the pages from i to j, j excluded.
 func (p *Partition) replaceDeadPages(i, j int, runs []run, pack bool) {
 	d := &p.kept
-	if d.changes == nil {
-		d.changes = map[int64]deadChange{}
-	}
 	sequence := p.Touch()
 	for _, page := range d.pages[i:j] {
 		d.count(&page, -1)
-		d.changes[page.ID] = deadChange{nil, sequence}
+		d.changes.note(DeadPage{ID: page.ID}, sequence)
 		pack = pack || page.packed()
 	}
 	pages := paginate(runs, pack)
@@ -134,7 +124,7 @@ func (p *Partition) replaceDeadPages(i, j int, runs []run, pack bool) {
 			d.nextID++
 		}
 		d.count(page, 1)
-		d.changes[page.ID] = deadChange{page.Data, sequence}
+		d.changes.note(page.DeadPage, sequence)
 	}
 	d.pages = slices.Replace(d.pages, i, j, pages...)
 	if len(d.pages) > 0 {
@@ -317,15 +307,7 @@ func (p *Partition) DeadPages() (pages []DeadPage) {
 }
 
 // DeadChanges returns the pages that must be stored together with Snapshot.
-func (p *Partition) DeadChanges() (pages []DeadPage) {
-	if len(p.kept.changes) == 0 { // sorting would allocate in every store
-		return nil
-	}
-	for _, id := range slices.Sorted(maps.Keys(p.kept.changes)) {
-		pages = append(pages, DeadPage{id, p.kept.changes[id].data})
-	}
-	return pages
-}
+func (p *Partition) DeadChanges() []DeadPage { return p.kept.changes.list() }
 
 // RestoreDead takes the stored pages, in any order, after RestoreMarks. It drops the jobs that the queue has yet to
 // run, as after a reset.

@@ -102,7 +102,7 @@ func (p *Partition) adopt(r Redrive, start, end int64) (result Redriven) {
 		case p.ledger.isExactAt(offset):
 		case expired:
 			result.Expired = append(result.Expired, offset)
-		case i >= 0 && !repeated && listed == nil && runAt(p.runs, offset) == nil:
+		case i >= 0 && !repeated && listed == nil && p.unfinishedAt(offset) == nil:
 			l := r.Adopt.Letters[i]
 			job := attributes{count: max(l.Count, 0), cause: min(max(l.Cause, Rejected), Exhausted), reason: l.Reason[:min(len(l.Reason), ReasonBytesMax)]}
 			jobs = appendRun(jobs, run{offset, offset, job})

@@ -35,7 +35,7 @@ type Written struct {
 
 // LacksEpoch reports whether a snapshot has a position above 0 without a leader epoch.
 func LacksEpoch(snapshot []byte) bool {
-	if len(snapshot) == 0 || snapshot[0] != snapshotVersion {
+	if len(snapshot) == 0 || snapshot[0] != snapshotVersion && !HasWaitingPages(snapshot) {
 		return false
 	}
 	r := snapshotReader{rest: snapshot[1:]}

@@ -35,7 +35,7 @@ type Job struct {
 
 // Job describes the record at an offset of a log that begins at start.
 func (p *Partition) Job(nowMillis, start, offset int64) Job {
-	r := runAt(p.runs, offset)
+	r := p.unfinishedAt(offset)
 	switch {
 	case r != nil && r.state == acquired:
 		return Job{State: JobInFlight, Attempts: r.count}
@@ -66,5 +66,5 @@ func (p *Partition) waitingBefore(nowMillis, offset int64) (count int64) {
 			count += max(min(r.last+1, offset)-r.first, 0)
 		}
 	}
-	return count
+	return count + p.waiting.ready(nowMillis, offset)
 }

@@ -14,6 +14,8 @@ type Partition struct {
 	Unused []Hole
 	// KeepDead says that the records which die without Settings.DeadLetters are kept as dead jobs. CompleteDeadList implies it.
 	KeepDead bool
+	// KeepWaiting says that the jobs which wait may be parked in pages.
+	KeepWaiting bool
 
 	settings Settings
 	// next is the first offset that was never admitted, and epoch the leader epoch of the record before it, or -1.
@@ -21,9 +23,13 @@ type Partition struct {
 	epoch int32
 	// epochs are the latest ones in which records were admitted, oldest first.
 	epochs []epochStart
-	// runs are the unfinished offsets below next, ascending; unfinished is their number.
+	// runs are the unfinished offsets below next that are not parked, ascending. unfinished is their number, and delayed
+	// that of the available ones with a due time.
 	runs       []run
 	unfinished int64
+	delayed    int64
+	waiting    waitingJobs
+	rounds     rounds
 	lost       int64
 	// occupied are the holders of records on their last attempt.
 	occupied []Holder
@@ -45,11 +51,11 @@ func New(offset int64, epoch int32) *Partition { return &Partition{next: offset,
 
 // Configure applies the group's settings. It must be called before the first delivery.
 func (p *Partition) Configure(nowMillis int64, s Settings) {
-	p.settings = s
+	p.settings, p.order = s, keyOrder{}
 	for i := range p.runs {
 		r := &p.runs[i]
 		if !s.Ordered {
-			r.key, r.keyed, r.blocked = 0, false, false
+			r.key, r.keyed, r.blocked, r.follower = 0, false, false, false
 		}
 		switch {
 		case r.state == available && r.count >= s.DeliveryLimit:
@@ -75,11 +81,8 @@ func (p *Partition) Dirty() bool { return p.committed < p.sequence }
 // Commit notes that the snapshot with that sequence number is durable.
 func (p *Partition) Commit(sequence uint64) {
 	p.committed = max(p.committed, sequence)
-	for id, change := range p.kept.changes { // the result is the same in any order
-		if change.sequence <= sequence {
-			delete(p.kept.changes, id)
-		}
-	}
+	p.kept.changes.commit(sequence)
+	p.waiting.changes.commit(sequence)
 }
 
 // Committed reports whether the change with that sequence number is durable.
@@ -92,10 +95,14 @@ func (p *Partition) Position() (next int64, epoch int32) { return p.next, p.epoc
 
 // Start returns the first unfinished offset.
 func (p *Partition) Start() int64 {
+	start := p.next
 	if len(p.runs) > 0 {
-		return p.runs[0].first
+		start = p.runs[0].first
 	}
-	return p.next
+	if p.waiting.jobs > 0 {
+		start = min(start, p.waiting.first)
+	}
+	return start
 }
 
 // Tick expires locks and ends back-offs. Call it before other operations; it is cheap when nothing is due.
@@ -116,6 +123,8 @@ func (p *Partition) Tick(nowMillis int64) {
 		case r.state == acquired:
 			p.Counts.Expired += r.size()
 			p.fail(r, p.backoffMillis(r.count), "")
+		case r.postponed:
+			p.rounds.ripe = true
 		default:
 			r.untilMillis = 0
 		}
@@ -125,10 +134,14 @@ func (p *Partition) Tick(nowMillis int64) {
 
 // NextMillis is when time alone can next make a record available; math.MaxInt64 is never.
 func (p *Partition) NextMillis() int64 {
-	if p.tooRecent(p.nextTimestamp) {
-		return min(p.wakeMillis, min(p.nextTimestamp, math.MaxInt64-DelayMillisMax)+p.settings.DelayMillis)
+	at := p.wakeMillis
+	if w := &p.waiting; w.jobs > 0 && w.earliestMillis > p.nowMillis { // those that are due wait for a fetch, not for a time
+		at = min(at, w.earliestMillis)
 	}
-	return p.wakeMillis
+	if p.tooRecent(p.nextTimestamp) {
+		at = min(at, min(p.nextTimestamp, math.MaxInt64-DelayMillisMax)+p.settings.DelayMillis)
+	}
+	return at
 }
 
 func (p *Partition) wait(r *run, untilMillis int64) {
@@ -144,6 +157,7 @@ func (p *Partition) Trim(start int64) {
 	if p.Start() >= start {
 		return
 	}
+	p.loseWaiting(Hole{0, start - 1})
 	lost := max(start-p.next, 0)
 	if lost > 0 {
 		lost -= overlap(p.Unused, p.next, start-1)
@@ -173,6 +187,7 @@ func (p *Partition) Truncate(end int64) {
 	for len(p.epochs) > 0 && p.epochs[len(p.epochs)-1].offset >= end {
 		p.epochs = p.epochs[:len(p.epochs)-1]
 	}
+	p.loseWaiting(Hole{end, math.MaxInt64})
 	at := p.split(end)
 	for _, r := range p.runs[at:] {
 		if r.state != archiving {
@@ -200,6 +215,9 @@ func (s Status) Lag() int64 { return s.Waiting + s.InFlight + s.BackedOff + s.De
 func (p *Partition) Status(nowMillis, end int64) Status {
 	s := Status{Start: p.Start(), Waiting: max(end-p.next, 0), Dead: p.deadCount(), Lost: p.lost}
 	s.DeadUnlisted, s.DeadRemoved = p.ledger.unlisted, p.ledger.removed
+	ready := p.waiting.ready(nowMillis, math.MaxInt64)
+	s.Waiting += ready
+	s.BackedOff = p.waiting.jobs - ready
 	for i := range p.runs {
 		switch r := &p.runs[i]; {
 		case r.state == acquired:

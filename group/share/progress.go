@@ -10,10 +10,10 @@ import (
 // Progress is the part of a share-partition that holds in any log with the same offsets. Clusters exchange it as JSON.
 type Progress struct {
 	// Next is the first offset that was never admitted. Unfinished are ascending and below it.
-	Next       int64  `json:"next"`
-	Unfinished []Jobs `json:"unfinished,omitempty"`
-	Dead       int64  `json:"dead,omitempty"`
-	Lost       int64  `json:"lost,omitempty"`
+	Next       int64   `json:"next"`
+	Unfinished JobList `json:"unfinished,omitempty"`
+	Dead       int64   `json:"dead,omitempty"`
+	Lost       int64   `json:"lost,omitempty"`
 	// Recent and Pinned are the re-drive marks.
 	Recent []int64 `json:"recent,omitempty"`
 	Pinned []int64 `json:"pinned,omitempty"`
@@ -35,9 +35,7 @@ type Jobs struct {
 func (p *Partition) Progress() Progress {
 	g := Progress{Next: p.next, Lost: p.lost, Recent: p.marks.recent, Pinned: p.marks.pinned}
 	p.exportDead(&g)
-	for _, r := range p.runs {
-		g.Unfinished = append(g.Unfinished, Jobs{r.first, r.last, r.count, r.untilMillis})
-	}
+	p.eachUnfinished(func(r *run) { g.Unfinished = append(g.Unfinished, Jobs{r.first, r.last, r.count, r.untilMillis}) })
 	return g
 }
 

@@ -105,12 +105,12 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	if first, repeated := p.receipts.replay(r); repeated && execute {
 		return p.withLosses(first, r, start, end), p.Touch() // the first may not be durable yet
 	}
-	room := p.room() + min(p.Status(p.nowMillis, 0).InFlight, p.settings.RecordLocks)
+	room := p.room() + min(p.Status(0, 0).InFlight, p.settings.RecordLocks)
 	find := p.kept.finder()
 	var revived, removed []Hole
 	var added int64
 	for _, offset := range offsets {
-		listed, unfinished := find(offset), runAt(p.runs, offset)
+		listed, unfinished := find(offset), p.unfinishedAt(offset)
 		repeated, expired := p.classify(r, offset, listed, start, end)
 		dying := unfinished != nil && unfinished.state == archiving
 		revive := !expired && !repeated && (dying || unfinished == nil && offset < p.next)

@@ -36,6 +36,10 @@ type attributes struct {
 	keyed  bool
 	// blocked says that another record of the key comes first.
 	blocked bool
+	// follower says that it is blocked by a parked job, and has no due time of its own.
+	follower bool
+	// postponed makes a run that is due wait for the next round.
+	postponed bool
 }
 
 func (r *run) size() int64 { return r.last - r.first + 1 }
@@ -78,10 +82,13 @@ func (p *Partition) isolate(first, last int64) (i, j int) {
 // compact removes finished runs and merges equal neighbours, after any change of their states.
 func (p *Partition) compact() {
 	kept := p.runs[:0]
-	p.unfinished, p.occupied = 0, p.occupied[:0]
+	p.unfinished, p.delayed, p.occupied = 0, 0, p.occupied[:0]
 	for _, r := range p.runs {
 		if r.state != finished {
 			p.unfinished += r.size()
+			if r.state == available && r.untilMillis != 0 {
+				p.delayed += r.size()
+			}
 			p.noteLastAttempt(&r)
 			kept = appendRun(kept, r)
 		}

@@ -6,7 +6,8 @@
 //	            └─release, expiry,────┘  └─reject, exhausted─▶ archiving
 //	              postpone
 //
-// Only unfinished offsets take memory, as runs of equal state. Every other offset below the next new one is finished.
+// Only unfinished offsets take memory, as runs of equal state. Those that wait for long are parked in pages.
+// Every other offset below the next new one is finished.
 //
 // Each change that must survive a failover raises a sequence number. The broker stores a [Partition.Snapshot] and
 // calls [Partition.Commit]. Until then a released record is not delivered again and no dead letter is written.
@@ -37,7 +38,7 @@ var (
 type Settings struct {
 	LockMillis    int64
 	DeliveryLimit int16
-	// RecordLocks bounds the unfinished records, not the span of their offsets.
+	// RecordLocks bounds the unfinished records that are not parked, not the span of their offsets.
 	RecordLocks                     int64
 	BackoffMillis, BackoffMaxMillis int64
 	DelayMillis                     int64

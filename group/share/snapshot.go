@@ -11,6 +11,8 @@ import (
 // The layout of a snapshot is in docs/internals/format/share.md.
 const (
 	snapshotVersion = 1
+	// snapshotVersionWaiting adds the summary of the parked jobs. It is written only while there are some.
+	snapshotVersionWaiting = 2
 
 	flagsCause     = 3 // 0 is available
 	flagDue        = 4
@@ -27,6 +29,10 @@ func (p *Partition) Snapshot() (snapshot []byte, sequence uint64) {
 	w := snapshotWriter{bytes: append(make([]byte, 0, 32+8*len(p.runs)), snapshotVersion)}
 	for _, n := range [...]int64{p.next, int64(p.epoch), p.deadCount(), p.lost} {
 		w.number(n)
+	}
+	if p.waiting.jobs > 0 {
+		w.bytes[0] = snapshotVersionWaiting
+		w.summary(&p.waiting.waitingSummary)
 	}
 	var pending run
 	started := false
@@ -90,14 +96,17 @@ func (w *snapshotWriter) run(r *run) {
 	}
 }
 
-// Restore decodes a snapshot. The result has sequence number 0.
+// Restore decodes a snapshot. The result has sequence number 0. It needs RestoreWaiting before it is used for deliveries.
 func Restore(snapshot []byte) (*Partition, error) {
-	if len(snapshot) == 0 || snapshot[0] != snapshotVersion {
-		return nil, fmt.Errorf("%w: its version is not %d", ErrSnapshot, snapshotVersion)
+	if len(snapshot) == 0 || snapshot[0] != snapshotVersion && !HasWaitingPages(snapshot) {
+		return nil, fmt.Errorf("%w: its version is neither %d nor %d", ErrSnapshot, snapshotVersion, snapshotVersionWaiting)
 	}
 	r := snapshotReader{rest: snapshot[1:]}
 	p := &Partition{next: r.number(0, math.MaxInt64), epoch: int32(r.number(-1, math.MaxInt32))}
 	p.ledger.unlisted, p.lost = r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
+	if HasWaitingPages(snapshot) {
+		p.waiting.waitingSummary = r.summary(p.next)
+	}
 	p.runs = r.runs(p.next)
 	if r.failed {
 		return nil, fmt.Errorf("%w: %d bytes are malformed", ErrSnapshot, len(snapshot))

@@ -236,7 +236,8 @@ func (s *Service) storedStatus(ctx context.Context, groupID string, entry group.
 	rejoined, _ := state.Position()
 	complete := s.Image().Finalized(meta.FeatureDeadList)
 	outdated := state.NeedsDeadPages(start, complete) || rejoined < next && hasDeadJobs(entry)
-	if outdated {
+	outdated = outdated || state.NeedsWaitingPages(0, start) || rejoined < next && share.HasWaitingPages(entry.Snapshot)
+	if outdated || state.NeedsWaitingPages(s.Now(), start) {
 		if entry, err = s.withDeadJobs(ctx, groupID, entry); err != nil {
 			return status, err
 		}
@@ -393,10 +394,14 @@ func (s *Service) Export(ctx context.Context, groupID string, mayRead func(topic
 	image, led := s.Image(), map[int32][]group.ShareState{}
 	for _, entry := range stored.States {
 		if topic, ok := image.TopicByID(entry.Topic); ok && int(entry.Partition) < len(topic.Partitions) && len(entry.Snapshot) > 0 {
-			if mayRead(topic.Name) {
+			readable := mayRead(topic.Name)
+			if readable || share.HasWaitingPages(entry.Snapshot) {
 				if entry, err = s.withDeadJobs(ctx, groupID, entry); err != nil {
 					return nil, err
 				}
+			}
+			if !readable {
+				entry.Dead = nil
 			}
 			leader := topic.Partitions[entry.Partition].Leader
 			led[leader] = append(led[leader], entry)

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 	"sort"
 	"sync/atomic"
@@ -86,8 +85,6 @@ func (s shareSizes) readBytes(records int64) int {
 	return int(min(max(records*s.record+s.batch-1, shareSmallReadBytes/4), shareReadBytes))
 }
 
-var shareKeySeed = maphash.MakeSeed()
-
 // add copies and describes a batch, and reports whether the chunk has room for another.
 func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys bool) (more bool, err error) {
 	b := share.Batch{First: batch.BaseOffset(), Last: batch.LastOffset(), MaxTimestamp: batch.MaxTimestamp(), Epoch: batch.LeaderEpoch()}
@@ -125,7 +122,7 @@ func (c *shareChunk) list(batch record.Batch, b *share.Batch, keys bool) error {
 		}
 		listed := share.Record{Offset: r.Offset}
 		if keys && r.Key != nil {
-			listed.Key = maphash.Bytes(shareKeySeed, r.Key) | 1
+			listed.Key = share.HashKey(r.Key)
 		}
 		b.Records = append(b.Records, listed)
 		if c.listed++; c.listed == shareListedRecordsMax {

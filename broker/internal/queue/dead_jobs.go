@@ -37,9 +37,9 @@ func hasDeadJobs(s group.ShareState) bool {
 	return err == nil && state.Status(0, 0).Dead > 0
 }
 
-// withDeadJobs returns the current form of an entry with its pages, if it may have any.
+// withDeadJobs returns the current form of an entry with its pages of dead and waiting jobs, if it may have any.
 func (s *Service) withDeadJobs(ctx context.Context, groupID string, entry group.ShareState) (group.ShareState, error) {
-	if !s.Image().Finalized(meta.FeatureDeadJobs) || !hasDeadJobs(entry) {
+	if !share.HasWaitingPages(entry.Snapshot) && (!s.Image().Finalized(meta.FeatureDeadJobs) || !hasDeadJobs(entry)) {
 		return entry, nil
 	}
 	whole, err := s.stateWithDeadJobs(ctx, groupID, SharePartition{entry.Topic, entry.Partition})

@@ -87,6 +87,7 @@ func (p *sharePartition) lock() (ready bool) {
 	}
 	now := p.service.Now()
 	p.state.KeepDead = p.state.KeepDead || p.service.Image().Finalized(meta.FeatureDeadJobs)
+	p.state.KeepWaiting = p.state.KeepWaiting || p.service.Image().Finalized(meta.FeatureWaitingJobs)
 	p.service.completeDeadList(p.state)
 	if c := p.group.config(p.defaults); c != p.config {
 		p.config = c

@@ -46,10 +46,11 @@ type shareLoadRequest struct {
 type shareLoadResponse struct {
 	Token    uint64
 	Snapshot []byte
-	Marks    []byte             `json:",omitempty"`
-	Dead     []share.DeadPage   `json:",omitempty"`
-	Defaults meta.QueueDefaults `json:",omitempty"`
-	Written  *share.Written     `json:"-"`
+	Marks    []byte              `json:",omitempty"`
+	Dead     []share.DeadPage    `json:",omitempty"`
+	Waiting  []share.WaitingPage `json:",omitempty"`
+	Defaults meta.QueueDefaults  `json:",omitempty"`
+	Written  *share.Written      `json:"-"`
 	Added    bool
 	// MaybeLost says that the group may have had a position. Added is then set too.
 	MaybeLost bool `json:",omitempty"`
@@ -77,8 +78,8 @@ func (s *Service) serveShareLoad(ctx context.Context, r shareLoadRequest) (share
 	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && s.starts.mayBeLost(request.GroupID, request.Topic, r.Partition):
 		return shareLoadResponse{Token: request.Token, Defaults: loaded.Defaults, Added: true, MaybeLost: true}, nil
 	}
-	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead, Defaults: loaded.Defaults,
-		Written: loaded.Written, Added: loaded.Added}, loaded.Err
+	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead, Waiting: loaded.Waiting,
+		Defaults: loaded.Defaults, Written: loaded.Written, Added: loaded.Added}, loaded.Err
 }
 
 var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", node.ErrNotLeader)
@@ -138,8 +139,12 @@ func (p *sharePartition) restore() (state *share.Partition, loaded shareLoadResp
 		state, err = p.initialState(history, loaded)
 		return state, loaded, err
 	}
-	if state, err = restoreState(group.ShareState{Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead}); err != nil {
+	if state, err = restoreState(group.ShareState{Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead, Waiting: loaded.Waiting}); err != nil {
 		return nil, loaded, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
+	}
+	if len(state.WaitingChanges()) > 0 {
+		s.Logger.Warn("a share group has lost some of its waiting jobs, so every job in their range of offsets runs again", "group", groupID,
+			"topic", topic.Name, "partition", p.id.Partition)
 	}
 	state.Unused = unusedOffsets(topic, p.id.Partition)
 	return state, loaded, history.rejoin(p.ctx, state, loaded.Written) // a restore, an unclean election or a relaxed topic may have lost records
@@ -151,7 +156,9 @@ func restoreState(stored group.ShareState) (*share.Partition, error) {
 		return nil, err
 	}
 	state.RestoreMarks(stored.Marks)
-	return state, state.RestoreDead(stored.Dead)
+	err = state.RestoreDead(stored.Dead)
+	state.RestoreWaiting(stored.Waiting)
+	return state, err
 }
 
 // initialState applies share.auto.offset.reset. The result is stored before the first delivery.
@@ -282,10 +289,10 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
 		p := batch[0]
 		if p.mu.Lock(); p.ctx.Err() == nil {
-			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Dead: p.state.DeadChanges(), Marks: p.state.Marks()}
+			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Dead: p.state.DeadChanges(), Waiting: p.state.WaitingChanges(), Marks: p.state.Marks()}
 			entry.Snapshot, entry.Sequence = p.state.Snapshot()
 			request.States, sent, bytes = append(request.States, entry), append(sent, p), bytes+stateBytes+len(g.id)+len(entry.Snapshot)+len(entry.Marks)
-			for _, page := range entry.Dead {
+			for _, page := range slices.Concat(entry.Dead, entry.Waiting) {
 				bytes += stateBytes + len(g.id) + len(page.Data)
 			}
 		}
@@ -308,6 +315,7 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 		default:
 			p.state.Commit(request.States[i].Sequence)
 			p.limitDeadJobs(stored.DeadBytesMax[i])
+			p.limitWaitingJobs(stored.WaitingFull)
 			p.quietChecks = 0
 			p.advanced()
 		}
@@ -315,4 +323,13 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 		p.unlock()
 	}
 	return batch, err
+}
+
+// limitWaitingJobs applies the coordinator's limit, and reports any limit. REQUIRES: lock has returned true.
+func (p *sharePartition) limitWaitingJobs(full bool) {
+	p.state.RefuseWaiting(full)
+	if p.state.WaitingFull() {
+		p.service.LimitedLogger.Warn("a share group has too many waiting jobs, so further ones use record locks and can hold up new jobs",
+			"group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "remedy", "fix what the jobs wait for, add partitions, or raise ringlog.groups.bytes")
+	}
 }

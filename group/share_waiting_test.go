@@ -1,0 +1,116 @@
+package group
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"ringlog/group/share"
+	"ringlog/meta"
+)
+
+// parkedJobs returns an ordered share-partition in which the offsets 0 and 2 wait, and 3 follows 0.
+func parkedJobs(t *testing.T) *share.Partition {
+	p := share.New(0, -1)
+	p.KeepWaiting = true
+	p.Configure(1e12, share.Settings{LockMillis: 1000, DeliveryLimit: 5, RecordLocks: 4, Ordered: true})
+	records := []share.Record{{Offset: 0, Key: 7}, {Offset: 1, Key: 8}, {Offset: 2}, {Offset: 3, Key: 7}}
+	p.Acquire(0, &share.Batch{Last: 3, Records: records}, &share.Request{Holder: 1, Records: 10}, nil)
+	_, err := p.Acknowledge(1, []share.Ack{{Type: share.Postpone, DelayMillis: 5000}, {First: 2, Last: 2, Type: share.Release, DelayMillis: 9000}})
+	wantError(t, "acknowledge", err, nil)
+	p.Want(0, 4)
+	return p
+}
+
+func (r successorRig) storeWaitingJobs(p *share.Partition) *ShareStored {
+	s := ShareState{Topic: r.id(), Token: 77, Waiting: p.WaitingChanges()}
+	s.Snapshot, s.Sequence = p.Snapshot()
+	return r.ask(&StoreShare{GroupID: "workers", States: []ShareState{s}}).(*ShareStored)
+}
+
+// unfinished returns what is stored for partition 0, and the number of its pages of waiting jobs.
+func (r successorRig) unfinished(topic meta.TopicID) (jobs share.JobList, pages int) {
+	stored := r.ask(&ReadShareState{GroupID: "workers", Topic: topic}).(*ShareState)
+	if p, err := share.Restore(stored.Snapshot); err == nil {
+		p.RestoreWaiting(stored.Waiting)
+		jobs = p.Progress().Unfinished
+	}
+	return jobs, len(stored.Waiting)
+}
+
+// The fixture has a page of waiting jobs as key and value, and its snapshot, in hex. It is never rewritten.
+func TestWaitingJobsMatchTheFixture(t *testing.T) {
+	r, p := newSuccessorRig(t, meta.LevelMax), parkedJobs(t)
+	r.storeWaitingJobs(p)
+	page := r.log[len(r.log)-2]
+	snapshot, _ := p.Snapshot()
+	written := fmt.Sprintf("%x %x\n%x\n", page.Key, page.Value, snapshot)
+	if fixture, err := os.ReadFile("testdata/share-waiting-v0.hex"); err != nil || string(fixture) != written || !page.WithNext {
+		t.Fatalf("the records differ from the fixture (%v):\n%s", err, written)
+	}
+	r.restart()
+	if jobs, _ := r.unfinished(r.id()); fmt.Sprint(jobs) != "[{0 0 0 1000000005000} {1 1 0 0} {2 2 1 1000000009000} {3 3 0 0}]" {
+		t.Errorf("after a restart: %v", jobs)
+	}
+}
+
+func TestWaitingJobsEndWithTheirState(t *testing.T) {
+	type s = successorRig
+	reset := func(r s) {
+		r.ask(&AlterShareOffsets{GroupID: "workers", Offsets: []ShareOffset{{Topic: r.id(), Offset: 2}}})
+	}
+	for name, step := range map[string]func(s){"reset": reset, "offsets deleted": s.deleteOffsets, "queue deleted": s.deleteGroup, "topic deleted": s.remove} {
+		r := newSuccessorRig(t, meta.LevelMax)
+		key := string(sharePageKey(keyShareWaiting, "workers", sharePartitionID{topic: r.id()}, 0))
+		r.storeWaitingJobs(parkedJobs(t))
+		r.leave()
+		step(r)
+		var history []string
+		for _, record := range r.log {
+			if string(record.Key) == key {
+				history = append(history, fmt.Sprint(record.Value != nil))
+			}
+		}
+		if got := strings.Join(history, " "); got != "true false" {
+			t.Errorf("%s: the records of the page have values: %s", name, got)
+		}
+	}
+}
+
+func TestMirrorParksWaitingJobsFromItsLevelOn(t *testing.T) {
+	for _, level := range []meta.FeatureLevel{meta.FeatureWaitingJobs.Level() - 1, meta.LevelMax} {
+		r := newSuccessorRig(t, level)
+		r.remove()
+		r.mirror()
+		r.leave()
+		r.passFourDays()
+		progress := share.Progress{Next: 2000}
+		for offset := int64(0); offset < 2000; offset += 2 {
+			progress.Unfinished = append(progress.Unfinished, share.Jobs{First: offset, Last: offset, Failures: 1, DueMillis: 5000 + offset})
+		}
+		for _, change := range []func(){func() {}, func() { progress.Unfinished[500].Failures++ }, func() { progress.Unfinished = progress.Unfinished[:1] }} {
+			change()
+			r.copyProgress(progress)
+			r.restart()
+			jobs, pages := r.unfinished(r.id())
+			if !slices.Equal(jobs, progress.Unfinished) || (pages > 0) != (level == meta.LevelMax && len(jobs) > 1) {
+				t.Errorf("level %d: %d of %d ranges in %d pages", level, len(jobs), len(progress.Unfinished), pages)
+			}
+		}
+	}
+}
+
+func TestWaitingJobsHaveAShareOfTheGroupsMemory(t *testing.T) {
+	r := newSuccessorRig(t, meta.LevelMax)
+	r.storeWaitingJobs(parkedJobs(t))
+	g := r.machine.group("workers").share
+	for limit, want := range map[int64]bool{0: false, 1 << 20: false, waitingJobsShare * int64(g.waiting.bytes): true} {
+		var c call
+		c.memory.MaxBytes = limit
+		if g.waitingFull(c) != want {
+			t.Errorf("with a limit of %d bytes, full is not %t", limit, want)
+		}
+	}
+}
