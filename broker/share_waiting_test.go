@@ -85,3 +85,14 @@ func TestUndeliveredJobsKeepTheirAttempts(t *testing.T) {
 		q.worker(1).expect(time.Second, "0-0#2 1-1#1") // only the first has reached the worker
 	})
 }
+
+func TestPostponedJobWakesAWaitingFetch(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.produce("a")
+		w := q.worker(1)
+		for range 4 {
+			w.expect(time.Second, "0-0#1")
+			q.check(w.try(share.Ack{Type: share.Postpone, DelayMillis: 100}))
+		}
+	})
+}

@@ -158,6 +158,9 @@ func (p *sharePartition) wake() {
 // hasRecords reports whether a scan has something to do. If only the end of the log prevents that, it has the partition
 // woken when the log grows. REQUIRES: p is locked and ready.
 func (p *sharePartition) hasRecords(log *engine.Log, end int64) bool {
+	if _, ok := p.state.Want(p.scanStart(), end); ok { // only with the true end do due jobs not wait for new ones
+		return true
+	}
 	offset, ok := p.state.Want(p.scanStart(), math.MaxInt64)
 	if ok && offset >= end {
 		p.readLog(log, end)
