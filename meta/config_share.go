@@ -21,7 +21,7 @@ type shareNumber struct {
 var shareNumbers = []shareNumber{
 	{"record.lock.duration.ms", "How long a share consumer holds a record before it is delivered again, in milliseconds.", 30_000, 15_000, 60_000, 1<<31 - 1},
 	{"delivery.count.limit", "Deliveries after which a share group gives up on a record.", 5, 2, 10, 1000},
-	{"partition.max.record.locks", "Maximum unfinished records per partition of a share group: locked, backed off or waiting for their dead letter.", 2000, 100, 4000, 10_000},
+	{"partition.max.record.locks", "Maximum unfinished records per partition of a share group: locked, about to be delivered or waiting for their dead letter. Jobs that are postponed or backing off do not count.", 2000, 100, 4000, 10_000},
 	{"session.timeout.ms", "Session timeout of share group members, in milliseconds.", 45_000, 45_000, 60_000, 1<<31 - 1},
 	{"heartbeat.interval.ms", "Heartbeat interval of share group members, in milliseconds.", 5000, 5000, 15_000, 1<<31 - 1},
 }

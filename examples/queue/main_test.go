@@ -23,7 +23,7 @@ func TestJobsAreAcceptedRetriedAndRejected(t *testing.T) {
 	defer stop()
 	reader, writer := io.Pipe()
 	go func() { writer.CloseWithError(work(ctx, broker.NativeAddrs(), writer)) }()
-	want := []string{"640, attempt 1: <nil>", "busy, attempt 1: the image store is busy", "busy, attempt 2: <nil>", "huge, attempt 1: the width is not a number"}
+	want := []string{"640, attempt 1: <nil>", "busy, attempt 1: <nil>", "busy, attempt 1: the job was postponed", "huge, attempt 1: the width is not a number"}
 	var got []string
 	lines := bufio.NewScanner(reader)
 	for lines.Scan() {
