@@ -21,6 +21,9 @@ type MirrorShare struct {
 	// Final is as in MirrorOffsets.
 	Final      bool
 	Partitions []MirroredShare
+	// Undecided says that the source's queue has had no worker, so that the first one here decides its defaults.
+	// Otherwise the queue has Kafka's, and the mirror sets the values that differ on the group.
+	Undecided bool `json:",omitempty"`
 }
 
 // MirroredShare is the progress in one partition of a local topic.
@@ -51,7 +54,21 @@ func (r *MirrorShare) step(m *Machine, c call) {
 	for i := range r.Partitions {
 		result.Err = cmp.Or(result.Err, r.store(m, c, &r.Partitions[i], result))
 	}
+	if g, err := m.shareGroupOf(r.GroupID); err == nil && len(r.Partitions) > 0 && !result.InUse {
+		r.followDefaults(m, c, g)
+	}
 	c.answer(result)
+}
+
+func (r *MirrorShare) followDefaults(m *Machine, c call, g *shareGroup) {
+	defaults := meta.QueueDefaultsKafka
+	if r.Undecided {
+		defaults = m.newQueueDefaults()
+	}
+	if g.defaults != defaults && g.defaults != meta.QueueDefaultsRinglog {
+		g.defaults = defaults
+		g.refresh(c, true)
+	}
 }
 
 func (s *shareState) isLocal() bool { return s.leaderEpoch != mirroredEpoch && len(s.Snapshot) > 0 }

@@ -135,7 +135,7 @@ func (s *source) findLeftBehind(ctx context.Context, listed groupList, filter gr
 		left("group", id, names)
 	}
 	for _, id := range queues {
-		used, err := s.describeQueue(ctx, id, wanted)
+		used, _, err := s.describeQueue(ctx, id, wanted)
 		var names []string
 		for _, topic := range used {
 			names = append(names, topic.Topic)

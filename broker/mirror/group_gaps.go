@@ -56,7 +56,7 @@ func (s *source) readersWithoutPosition(ctx context.Context, filter groupFilter,
 	consumers, queues := at.listed.split(filter.leaves)
 	ids := slices.Collect(maps.Keys(s.readOffsets(ctx, consumers, wanted, false, func(string, error) {})))
 	for _, id := range queues {
-		if used, _ := s.describeQueue(ctx, id, wanted); len(used) > 0 {
+		if used, _, _ := s.describeQueue(ctx, id, wanted); len(used) > 0 {
 			ids = append(ids, id)
 		}
 	}

@@ -45,6 +45,8 @@ type groupOffsets map[string]map[partitionName]committedOffset
 type positions struct {
 	offsets groupOffsets
 	queues  map[string]queueProgress
+	// undecided has the queues whose first worker has not started yet.
+	undecided map[string]bool
 	// listed has the states of the groups.
 	listed groupList
 	// denied are the followed groups that the mirror's user may not describe.
@@ -150,7 +152,7 @@ func (s *source) readGroups(ctx context.Context, listed groupList, filter groupF
 	if len(topics) == 0 {
 		return positions{}
 	}
-	at := positions{queues: map[string]queueProgress{}, listed: listed}
+	at := positions{queues: map[string]queueProgress{}, undecided: map[string]bool{}, listed: listed}
 	unread := func(id string, err error) {
 		if errors.Is(err, kerr.GroupAuthorizationFailed) {
 			at.denied = append(at.denied, id)
@@ -162,11 +164,11 @@ func (s *source) readGroups(ctx context.Context, listed groupList, filter groupF
 	wanted := byName(topics)
 	at.offsets = s.readOffsets(ctx, consumers, wanted, final, unread)
 	for _, id := range queues {
-		if queue, err := s.readQueue(ctx, id, wanted, f); err != nil {
+		if queue, undecided, err := s.readQueue(ctx, id, wanted, f); err != nil {
 			unread(id, err)
 			delete(at.offsets, id+queuetag.PositionSuffix)
 		} else if len(queue) > 0 {
-			at.queues[id] = queue
+			at.queues[id], at.undecided[id] = queue, undecided
 		}
 	}
 	if len(at.denied) > 0 {

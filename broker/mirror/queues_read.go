@@ -39,19 +39,19 @@ type kafkaShare struct {
 	partition, storedEpoch int32
 }
 
-// describeQueue returns those of the topics in which a share group has a position.
-func (s *source) describeQueue(ctx context.Context, id string, topics map[string]*meta.Topic) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
+// describeQueue returns those of the topics in which a share group has a position, and whether its defaults are undecided.
+func (s *source) describeQueue(ctx context.Context, id string, topics map[string]*meta.Topic) (_ []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, undecided bool, _ error) {
 	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	request.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: id}}
 	queuetag.Set(&request.Groups[0].UnknownTags, queuetag.Export{})
 	response, err := request.RequestWith(ctx, s)
 	switch {
 	case err != nil:
-		return nil, unreachable(err)
+		return nil, false, unreachable(err)
 	case len(response.Groups) != 1:
-		return nil, errGroupMissing
+		return nil, false, errGroupMissing
 	case response.Groups[0].ErrorCode == kerr.GroupIDNotFound.Code: // deleted since it was listed
-		return nil, nil
+		return nil, false, nil
 	}
 	err = kerr.ErrorForCode(response.Groups[0].ErrorCode)
 	used := slices.DeleteFunc(response.Groups[0].Topics, func(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) bool {
@@ -64,14 +64,15 @@ func (s *source) describeQueue(ctx context.Context, id string, topics map[string
 		}
 		return !started
 	})
-	return used, err
+	queue, _ := queuetag.Get[queuetag.Queue](&response.Groups[0].UnknownTags)
+	return used, queue.Defaults == meta.QueueDefaultsUndecided.String(), err
 }
 
 // readQueue returns a share group's progress in every partition of the topics that it uses.
-func (s *source) readQueue(ctx context.Context, id string, topics map[string]*meta.Topic, f *findings) (queueProgress, error) {
-	used, err := s.describeQueue(ctx, id, topics)
+func (s *source) readQueue(ctx context.Context, id string, topics map[string]*meta.Topic, f *findings) (_ queueProgress, undecided bool, _ error) {
+	used, undecided, err := s.describeQueue(ctx, id, topics)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	queue, fromKafka := queueProgress{}, map[partitionName]kafkaShare{}
 	var inexact error
@@ -86,7 +87,7 @@ func (s *source) readQueue(ctx context.Context, id string, topics map[string]*me
 			detail, isRinglog := queuetag.Get[queuetag.Partition](&p.UnknownTags)
 			switch state, exact := exported[p.Partition]; {
 			case state.Error != "":
-				return nil, fmt.Errorf("%s: %s", name, state.Error)
+				return nil, false, fmt.Errorf("%s: %s", name, state.Error)
 			case exact:
 				queue[name] = state.Progress
 			case !isRinglog && p.StartOffset >= 0:
@@ -98,7 +99,7 @@ func (s *source) readQueue(ctx context.Context, id string, topics map[string]*me
 	}
 	states, err := s.readKafkaStates(ctx, id, fromKafka)
 	if err != nil && kerr.IsRetriable(err) && !errors.Is(err, kerr.FencedLeaderEpoch) {
-		return nil, err
+		return nil, false, err
 	}
 	if maps.Copy(queue, states); isDenied(err) {
 		err = errors.New("reading more needs ClusterAction on the source cluster")
@@ -106,7 +107,7 @@ func (s *source) readQueue(ctx context.Context, id string, topics map[string]*me
 	if inexact = cmp.Or(inexact, err); inexact != nil {
 		f.notef("queue %s resumes at its start offsets, so jobs that were finished after them run again: %v", id, inexact)
 	}
-	return queue, nil
+	return queue, undecided, nil
 }
 
 // readKafkaStates asks Kafka's share coordinators, which know the finished records after each start offset.

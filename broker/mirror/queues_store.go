@@ -73,7 +73,7 @@ func (s *Service) storeQueues(ctx context.Context, at positions, topics []*meta.
 		limit := s.broker.Defaults().ShareGroup(s.broker.Image().GroupConfigs(id)).DeliveryLimit
 		var total group.ShareMirrored
 		for _, partitions := range capQueue(at.queues[id], ids, ends, int16(limit)) {
-			result, err := s.sendQueue(ctx, group.MirrorShare{GroupID: id, Final: final, Partitions: partitions})
+			result, err := s.sendQueue(ctx, group.MirrorShare{GroupID: id, Final: final, Partitions: partitions, Undecided: at.undecided[id]})
 			if err != nil {
 				f.problemf("cannot store the progress of queue %s: %v", id, err)
 				delete(at.offsets, id+queuetag.PositionSuffix)

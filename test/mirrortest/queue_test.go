@@ -2,6 +2,7 @@ package mirrortest
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -96,6 +97,35 @@ func TestMirrorCopiesDeadJobsAndRinglogsDefaults(t *testing.T) {
 	west.Command("queue redrive mailer --execute")
 	if got := west.Work(2, nil); got != "0/0 0/1" {
 		t.Errorf("after a re-drive, the worker got %s", got)
+	}
+}
+
+func TestFirstWorkerAfterPromotionDecidesTheDefaults(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic(jobs, 1)
+	east.addJobs(0, 2)
+	east.Command("queue reset unstarted --topic jobs --to start --execute")
+	east.Command("queue reset mailer --topic jobs --to start --execute")
+	west.Copy(east)
+	west.Until("the queues", func() error {
+		if list := west.Command("queue list --json"); strings.Count(list, `"defaults": "undecided"`) != 2 {
+			return fmt.Errorf("the queues are %s", list)
+		}
+		return nil
+	})
+	east.Work(1, nil)
+	atSource := east.Command("queue describe mailer")
+	west.Mirror("promote")
+	for queue, want := range map[string]string{
+		"unstarted": "in effect: start at earliest, read committed records",
+		"mailer":    regexp.MustCompile(`in effect: .*`).FindString(atSource),
+	} {
+		west.Command("consume jobs --until end --queue " + queue)
+		if described := west.Command("queue describe " + queue); want == "" || !strings.Contains(described, want) {
+			t.Errorf("want %q in %s", want, described)
+		}
 	}
 }
 
