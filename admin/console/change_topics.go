@@ -3,7 +3,9 @@ package console
 import (
 	"cmp"
 	"math"
+	"strings"
 
+	"ringlog/admin/queueadmin"
 	"ringlog/broker"
 	"ringlog/internal/base/units"
 	"ringlog/meta"
@@ -87,10 +89,26 @@ func (c *Console) alterTopic(r *request) (*outcome, error) {
 	return r.topicOutcome(name, partitions, "topic-config", meta.OpDescribeConfigs), err
 }
 
+// DeletionWarning says which queues write their dead letters to the topic of the form, or is empty.
+func (r *request) DeletionWarning() string {
+	topic := r.text("topic")
+	var queues []string
+	for _, group := range r.image.GroupsWithConfigs() {
+		if topic != "" && strings.TrimSpace(group.Configs[meta.ShareDeadLetterTopic.Name]) == topic && r.seesGroup(group.Group) && r.seesTopic(topic) {
+			queues = append(queues, group.Group)
+		}
+	}
+	return queueadmin.LetterTopicWarning(topic, queues)
+}
+
+// deleteTopic stops once if the form, in its field warned, says that it has shown the warning of another topic.
 func (c *Console) deleteTopic(r *request) (*outcome, error) {
 	name, err := r.topicName()
 	if err == nil && r.text("confirm") != name { // checked first, so that the audit log has no deletion that was not meant
 		err = invalid("to confirm, enter the topic's name again")
+	}
+	if err == nil && r.form.Has("warned") && r.text("warned") != name && r.DeletionWarning() != "" {
+		err = conflict("nothing was deleted. Read the warning below, and confirm again")
 	}
 	if err == nil {
 		err = c.operator(r).DeleteTopic(r.ctx, name)

@@ -65,7 +65,7 @@ var parametersByPage = map[string]pageParameters{
 
 	"create-topic": {change: params.Texts("topic", "partitions", "replicas").Lists("config")},
 	"alter-topic":  {change: params.Texts("topic", "partitions", acceptDeletionParameter).Lists("config")},
-	"delete-topic": {change: params.Texts("topic", "confirm")},
+	"delete-topic": {change: params.Texts("topic", "confirm"), form: params.Texts("warned")},
 	"reset-offsets": {
 		load:   params.Texts("group", "to", "shift").Lists("topic"),
 		change: params.Texts("group", "offsets", "plan"),

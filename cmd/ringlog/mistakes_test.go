@@ -52,6 +52,17 @@ func TestPerfAsksBeforeWritingToATopicInUse(t *testing.T) {
 	s.expect("perf produce bench"+load, "n\n", exitFailed, "read by 1 group: billing")
 }
 
+func TestDeletionOfADeadLetterTopicWarns(t *testing.T) {
+	s := newTerminal(t, servertest.Start(t, servertest.Options{}))
+	s.expect("topic create orders dlq.orders dlq.unused --set errors.deadletterqueue.group.enable=true", "", exitOK)
+	s.expect("queue reset mail --topic orders --to start --execute", "", exitOK)
+	s.expect("config set group mail errors.deadletterqueue.topic.name=dlq.orders", "", exitOK)
+	const warning = `dlq.orders is the dead-letter topic of queue "mail"`
+	s.expect("topic delete dlq.unused", "", exitOK)
+	s.expect("topic delete dlq.orders", "n\n", exitFailed, warning, "nothing was deleted")
+	s.expect("topic delete dlq.orders --yes", "", exitOK, warning)
+}
+
 func TestGroupDeletionAsksBeforeOffsetsAreLost(t *testing.T) {
 	s := newTerminal(t, servertest.Start(t, servertest.Options{}))
 	s.expect("topic create orders refunds", "", exitOK)

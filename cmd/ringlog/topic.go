@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/clusterstatus"
+	"ringlog/admin/queueadmin"
 	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/base/units"
 )
@@ -151,7 +152,7 @@ func newTopicDelete(app *application) *cobra.Command {
 		Use:   "delete TOPIC...",
 		Short: "Delete topics with all their records",
 		Long: `Delete topics and all their records. On a terminal, asks for confirmation if a
-topic has records.`,
+topic has records or gets the dead letters of a queue.`,
 		Example:    "  ringlog topic delete orders",
 		Args:       atLeastOne("TOPIC"),
 		SuggestFor: []string{"rm", "remove", "drop"},
@@ -161,8 +162,12 @@ topic has records.`,
 	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+			warnings := queueadmin.WarnOfLetterTopics(ctx, client, topics...)
+			for _, warning := range warnings {
+				fmt.Fprintln(app.errorOutput, "warning:", warning)
+			}
 			if app.interactive && !yes {
-				if err := app.confirmDeletion(ctx, client, admin, topics); err != nil {
+				if err := app.confirmDeletion(ctx, client, admin, topics, len(warnings) > 0); err != nil {
 					return err
 				}
 			}
@@ -189,14 +194,14 @@ topic has records.`,
 	return command
 }
 
-// confirmDeletion says what goes with the topics, and asks whoever sits at the terminal. Nobody is asked about empty topics, and
+// confirmDeletion says what goes with the topics, and asks whoever sits at the terminal. Without a warning, nobody is asked about empty topics, and
 // what is not there is left to the broker to refuse. Scripts go on as they do with Kafka's own tools.
-func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string) error {
+func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string, warned bool) error {
 	offsets, err := recordsOfTopics(ctx, admin, topics)
 	if err != nil {
 		return err
 	}
-	if len(offsets) == 0 {
+	if len(offsets) == 0 && !warned {
 		return nil
 	}
 	readers, stateful, err := readersOfTopics(ctx, client)
