@@ -108,9 +108,11 @@ type page struct {
 	// Live pages refresh themselves.
 	Live bool
 	// scans says that load reads logs, which another site must not cause.
-	scans  bool
-	load   func(*Console, *request) (any, error)
-	change func(*Console, *request) (*outcome, error)
+	scans bool
+	// reloads says that load also runs after a change that has failed, perhaps in part.
+	reloads bool
+	load    func(*Console, *request) (any, error)
+	change  func(*Console, *request) (*outcome, error)
 	// command returns the equivalent of change. It uses only the parameters, which may be incomplete, and shows no secret.
 	command func(*request) commandLine
 	// deletes returns the settings that change would apply, if they can delete records.

@@ -15,6 +15,6 @@ var accessPages = []*page{
 	{Name: "delete-group", Section: "groups", Title: "Delete group", change: (*Console).deleteGroup, command: deleteGroupCommand, done: "The group was deleted. The list follows within a few seconds."},
 	{Name: "set-broker-config", Section: "maintenance", Title: "Change setting", change: (*Console).setBrokerConfig, command: setBrokerConfigCommand, deletes: setBrokerConfigDeletes, done: "The setting was changed."},
 	{Name: "reset-broker-config", Section: "maintenance", Title: "Reset setting", change: (*Console).resetBrokerConfig, command: resetBrokerConfigCommand, deletes: resetBrokerConfigDeletes, done: "The setting was reset."},
-	{Name: "redrive", Section: "changes", Title: "Re-drive", scans: true, load: loads((*Console).deadLetters), change: (*Console).redrive, command: redriveCommand,
+	{Name: "redrive", Section: "changes", Title: "Re-drive", scans: true, reloads: true, load: loads((*Console).deadLetters), change: (*Console).redrive, command: redriveCommand,
 		done: "The records are available to the queue again."},
 }

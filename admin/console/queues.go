@@ -25,6 +25,9 @@ type queueCounts struct {
 	BackedOff int64 `json:"backed_off"`
 	Dead      int64 `json:"dead"`
 	Lost      int64 `json:"lost"`
+	// DeadRemoved counts the dead jobs whose records have left the log. DeadUnlisted is the part of Dead that only letters know.
+	DeadRemoved  int64 `json:"dead_removed"`
+	DeadUnlisted int64 `json:"dead_unlisted"`
 	// Oldest is the age of the oldest unfinished record.
 	Oldest *float64 `json:"oldest_seconds"`
 	// Error says why the counts are incomplete, or why dead letters are not written or get no copy.
@@ -58,7 +61,7 @@ func newQueueRow(q *broker.Queue, seesTopic func(string) bool) (row queueRow, pa
 		if p.DeadLetterError != "" && row.DeadLetterTopic == "" { // the text may name that topic
 			p.DeadLetterError = "dead letters are not being written"
 		}
-		counts := queueCounts{p.Waiting, p.InFlight, p.BackedOff, p.Dead, p.Lost, nil, cmp.Or(p.Error, p.DeadLetterError, p.DeadLetterWarning)}
+		counts := queueCounts{p.Waiting, p.InFlight, p.BackedOff, p.Dead, p.Lost, p.DeadRemoved, p.DeadUnlisted, nil, cmp.Or(p.Error, p.DeadLetterError, p.DeadLetterWarning)}
 		if p.OldestMillis >= 0 {
 			counts.Oldest = new(max(0, time.Since(time.UnixMilli(p.OldestMillis)).Seconds()))
 		}
@@ -67,7 +70,7 @@ func newQueueRow(q *broker.Queue, seesTopic func(string) bool) (row queueRow, pa
 		}
 		partitions = append(partitions, queuePartitionRow{p.Topic, p.Partition, counts})
 		row.queueCounts = queueCounts{row.Waiting + p.Waiting, row.InFlight + p.InFlight, row.BackedOff + p.BackedOff, row.Dead + p.Dead, row.Lost + p.Lost,
-			row.Oldest, cmp.Or(row.Error, counts.Error)}
+			row.DeadRemoved + p.DeadRemoved, row.DeadUnlisted + p.DeadUnlisted, row.Oldest, cmp.Or(row.Error, counts.Error)}
 	}
 	return row, partitions
 }

@@ -14,6 +14,7 @@ import (
 	"ringlog/admin/schemas"
 	"ringlog/broker"
 	"ringlog/group/lag"
+	"ringlog/group/share"
 	"ringlog/meta"
 )
 
@@ -55,6 +56,8 @@ type groupPassage struct {
 	Passed    bool   `json:"passed"`
 	// Ahead is how many offsets the group must commit to pass the record.
 	Ahead int64 `json:"offsets_to_go"`
+	// Job is set for a queue. Passed then means that the job is done, and Ahead counts it and the waiting jobs before it.
+	Job *share.Job `json:"job,omitempty"`
 }
 
 // readRecord authorizes and reads the record that the parameters name.
@@ -122,6 +125,7 @@ func (c *Console) record(r *request) (*recordDetail, error) {
 	}
 	d.addReplicas(&topic.Partitions[result.Partition], reported)
 	d.addGroups(standings, r.seesGroup)
+	c.addJobs(r, topic.Topic, d)
 	d.Previous = c.neighbor(r, topic.Topic, result, true)
 	d.Next = c.neighbor(r, topic.Topic, result, false)
 	return d, nil
@@ -167,7 +171,7 @@ func (d *recordDetail) addGroups(standings []lag.Standing, visible func(string) 
 	for i := range standings {
 		if s := &standings[i]; visible(s.Group) {
 			ahead := max(0, d.Record.Offset+1-orElse(s.Committed, orElse(s.Start, 0)))
-			d.Groups = append(d.Groups, groupPassage{s.Group, s.Committed, s.Committed != nil && ahead == 0, ahead})
+			d.Groups = append(d.Groups, groupPassage{Group: s.Group, Committed: s.Committed, Passed: s.Committed != nil && ahead == 0, Ahead: ahead})
 		}
 	}
 	slices.SortFunc(d.Groups, func(a, b groupPassage) int {

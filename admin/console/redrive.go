@@ -2,12 +2,13 @@ package console
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/group/redrive"
 	"ringlog/group/share"
 	"ringlog/meta"
@@ -20,27 +21,26 @@ type deadLetters struct {
 	Search *recordList `json:"search"`
 	// StateError says why letters lack their state.
 	StateError string `json:"state_error,omitempty"`
-	// Jobs are the dead jobs that the queue keeps itself, and JobsFrom is the cursor of their next page.
+	// LettersError says why no letters are listed.
+	LettersError string `json:"letters_error,omitempty"`
+	// Dead, Removed and Unlisted are as in queueCounts.
+	Dead     int64 `json:"dead"`
+	Removed  int64 `json:"dead_removed"`
+	Unlisted int64 `json:"dead_unlisted"`
+	// Jobs are from the queue's own list, and JobsFrom is the cursor of their next page.
 	Jobs     []deadJob `json:"jobs"`
 	JobsFrom string    `json:"jobs_from,omitempty"`
 	// JobsError says why Jobs is incomplete.
 	JobsError string `json:"jobs_error,omitempty"`
+	// RecordsError says why source records are missing. A search may then lack some jobs and letters.
+	RecordsError string `json:"records_error,omitempty"`
+	Searching    bool   `json:"-"`
 }
 
-type deadLetter struct {
-	Letter recordRow `json:"letter"`
-	// Source is the parameter that re-drives the record: topic:partition:offset:topic id.
-	Source     string        `json:"source"`
-	Topic      string        `json:"topic"`
-	Partition  int32         `json:"partition"`
-	Offset     int64         `json:"offset"`
-	Cause      string        `json:"cause"`
-	Message    string        `json:"message"`
-	Deliveries string        `json:"deliveries"`
-	State      redrive.State `json:"state,omitempty"`
-}
+// deadSearchTime is when a page stops looking for further dead jobs, and likewise for further letters.
+const deadSearchTime = 2 * time.Second
 
-// deadLetters lists the dead jobs that a queue keeps, and its letters, newest first. It takes the parameters of records.
+// deadLetters lists the dead jobs of a queue, and the letters that it has written. It takes the parameters of records.
 func (c *Console) deadLetters(r *request) (*deadLetters, error) {
 	d := &deadLetters{Group: r.form.Get("group"), Letters: []deadLetter{}, Jobs: []deadJob{}}
 	if d.Group == "" {
@@ -50,68 +50,52 @@ func (c *Console) deadLetters(r *request) (*deadLetters, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.listDeadJobs(r, q, d); err != nil {
-		return nil, err
-	}
-	switch {
-	case q.DeadLetterTopic == "" && !r.image.Finalized(meta.FeatureDeadJobs):
-		return nil, conflict("the queue drops dead records, because it has no errors.deadletterqueue.topic.name and %s", r.image.Explain(meta.FeatureDeadJobs))
-	case q.DeadLetterTopic == "":
-		return d, r.require(meta.OpRead, meta.ACLGroup, d.Group)
-	case len(d.Jobs) > 0 && !r.Allows(meta.OpRead, meta.ACLTopic, q.DeadLetterTopic):
-		return d, nil
-	}
-	if err := r.Authorize(meta.OpRead, meta.ACLTopic, q.DeadLetterTopic); err != nil {
-		return nil, fmt.Errorf("reading the queue's dead-letter topic: %w", err) // whose name may be hidden from the user
-	}
-	topic, err := c.findTopic(q.DeadLetterTopic)
+	topic, err := c.letterTopic(r, q, d)
 	if err != nil {
 		return nil, err
 	}
-	ofGroup := func(scan *scanRequest) {
-		scan.LastHeaders, scan.Filter.HeaderName, scan.Filter.HeaderValue = true, []byte(share.HeaderGroup), []byte(d.Group)
+	presenter, err := c.newPresenter(r, previewBytesMax, false)
+	if err != nil {
+		return nil, err
 	}
-	var listed []*redrive.Listed
-	d.Search, err = c.search(r, topic.Topic, ofGroup, func(row recordRow, found *scannedRecord) {
-		source := share.SourceOf(found.Headers, func(h [2]excerpt) (string, []byte) { return string(h[0].Data), h[1].Data })
-		if source.Group != "" && found.isLetterOf(d.Group) {
-			listed = append(listed, &redrive.Listed{Partition: row.Partition, Offset: row.Offset, Source: source})
-			d.Letters = append(d.Letters, deadLetter{row, fmt.Sprintf("%s:%d:%d:%s", source.Topic, source.Partition, source.Offset, source.TopicID), source.Topic, source.Partition, source.Offset,
-				found.header(share.HeaderCause), found.header(share.HeaderMessage), found.header(share.HeaderCount), redrive.Unknown})
+	sources := &sourceScan{console: c, request: r, presenter: presenter}
+	summary, _ := newQueueRow(q, r.seesTopic)
+	d.Dead, d.Removed, d.Unlisted, d.Searching = summary.Dead, summary.DeadRemoved, summary.DeadUnlisted, sources.searching()
+	if err := c.listDeadJobs(r, q, sources, d); err != nil {
+		return nil, err
+	}
+	if topic != nil {
+		if err := c.listLetters(r, topic, sources, d); err != nil {
+			return nil, err
 		}
-	})
-	if err != nil || len(listed) == 0 {
-		return d, err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, r.peerTimeout)
-	defer cancel()
-	if err := c.operator(r).LetterStates(ctx, d.Group, topic, listed); err != nil {
-		d.StateError = err.Error()
-	}
-	for i, l := range listed {
-		d.Letters[i].State = l.State
+	if sources.incomplete != nil {
+		d.RecordsError = sources.incomplete.Error()
 	}
 	return d, nil
 }
 
-// isLetterOf compares the length and the start of the group's id, because a scan truncates headers. The scan's filter
-// has found the whole id.
-func (r *scannedRecord) isLetterOf(group string) bool {
-	id := r.lastHeader(share.HeaderGroup)
-	return id.Size == len(group) && strings.HasPrefix(group, string(id.Data))
-}
-
-func (r *scannedRecord) lastHeader(name string) excerpt {
-	for _, h := range slices.Backward(r.Headers) {
-		if string(h[0].Data) == name {
-			return h[1]
-		}
+// letterTopic returns nil if there are no letters to list. That is an error only if there can be no dead jobs either.
+func (c *Console) letterTopic(r *request, q *broker.Queue, d *deadLetters) (*broker.Topic, error) {
+	switch {
+	case q.DeadLetterTopic == "" && !r.image.Finalized(meta.FeatureDeadJobs):
+		return nil, conflict("the queue drops dead records, because it has no errors.deadletterqueue.topic.name and %s", r.image.Explain(meta.FeatureDeadJobs))
+	case q.DeadLetterTopic == "":
+		return nil, r.require(meta.OpRead, meta.ACLGroup, d.Group)
+	case !r.Allows(meta.OpRead, meta.ACLTopic, q.DeadLetterTopic) && r.Allows(meta.OpRead, meta.ACLGroup, d.Group):
+		d.LettersError = "you may not read the queue's dead-letter topic"
+		return nil, nil
 	}
-	return excerpt{}
+	if err := r.Authorize(meta.OpRead, meta.ACLTopic, q.DeadLetterTopic); err != nil {
+		return nil, fmt.Errorf("reading the queue's dead-letter topic: %w", err) // whose name may be hidden from the user
+	}
+	topic, err := c.Broker().Topic([]byte(q.DeadLetterTopic))
+	if errors.Is(err, broker.ErrUnknownTopic) {
+		d.LettersError = "the dead-letter topic " + q.DeadLetterTopic + " does not exist"
+		return nil, nil
+	}
+	return topic, err
 }
-
-// header returns the last value of a header, or "".
-func (r *scannedRecord) header(name string) string { return string(r.lastHeader(name).Data) }
 
 func redriveCommand(r *request) commandLine {
 	var items []string
@@ -148,14 +132,42 @@ func (c *Console) redrive(r *request) (*outcome, error) {
 		job.Ranges[at.Partition] = redrive.Range{From: min(known.From, at.Offset), Until: max(known.Until, at.Offset+1)}
 	}
 	if err := c.operator(r).Redrive(r.ctx, job, sources); err != nil {
-		return nil, err
+		return nil, withResults(err, job.Results(sources))
 	}
 	if err := sources.Check(job.Tally); err != nil {
-		return nil, conflict("%v", err)
+		return nil, withResults(conflict("%v", err), job.Results(sources))
 	}
 	next := link("queue", "group", job.Group)
 	if job.Unverified > 0 {
 		next += "&unverified=true"
 	}
 	return &outcome{Group: job.Group, Records: new(int(job.Redriven)), Unverified: job.Unverified, next: next}, nil
+}
+
+var outcomeLabels = []struct {
+	outcome share.Outcome
+	label   string
+}{
+	{share.OutcomeRedriven, "Re-driven"}, {share.OutcomeUnknown, "Perhaps re-driven"}, {share.OutcomeNotReached, "Still dead"},
+	{share.OutcomeNotDead, "Not dead"}, {share.OutcomeRemoved, "No longer in the log"},
+}
+
+// withResults adds to the error of a re-drive what has happened to each job, unless it has reached none.
+func withResults(err error, results []redrive.Result) error {
+	if !slices.ContainsFunc(results, func(r redrive.Result) bool { return r.Outcome != share.OutcomeNotReached }) {
+		return err
+	}
+	slices.SortFunc(results, func(a, b redrive.Result) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	jobs := map[share.Outcome][]string{}
+	for _, r := range slices.Compact(results) {
+		jobs[r.Outcome] = append(jobs[r.Outcome], fmt.Sprintf("%s:%d:%d", r.Topic, r.Partition, r.Offset))
+	}
+	for _, o := range outcomeLabels {
+		if named := jobs[o.outcome]; len(named) > 0 {
+			err = fmt.Errorf("%w. %s: %s", err, o.label, strings.Join(named, ", "))
+		}
+	}
+	return err
 }

@@ -50,6 +50,8 @@ type scanRequest struct {
 	Budget int
 	// LastHeaders keeps the last headers of a record that has too many, instead of the first.
 	LastHeaders bool
+	// KeepsEmpty also returns the records without a key and a value that Search rejects, as Unmatched.
+	KeepsEmpty bool `json:",omitempty"`
 	// Trace adds when the first record was appended.
 	Trace bool
 	// Outcomes adds what has become of the records' transactions.
@@ -113,6 +115,8 @@ type scannedRecord struct {
 	Error string
 	// misses are those of the result when the scan reached this record.
 	misses
+	// Unmatched is explained at scanRequest.KeepsEmpty.
+	Unmatched bool `json:",omitempty"`
 	// Summary is present if a search has cut the key or the value.
 	Summary *recordSummary `json:",omitempty"`
 }
@@ -143,12 +147,27 @@ func excerptOf(data []byte, limit int) excerpt {
 func (e excerpt) cut() bool { return len(e.Data) < e.Size }
 
 // filter selects records by the name of a header and a substring of its value. Empty fields match everything.
-type filter struct{ HeaderName, HeaderValue []byte }
+type filter struct {
+	HeaderName, HeaderValue []byte
+	// Offsets are the only ones to return, for a forward scan of one partition. Release 0.9.0 ignores them.
+	Offsets offsetRanges `json:",omitempty"`
+}
 
-func (f *filter) empty() bool { return len(f.HeaderName)+len(f.HeaderValue) == 0 }
+func (f *filter) empty() bool { return len(f.HeaderName)+len(f.HeaderValue)+len(f.Offsets) == 0 }
+
+// next returns the first offset from one on that may match.
+func (f *filter) next(offset int64) int64 {
+	if f.Offsets == nil {
+		return offset
+	}
+	return f.Offsets.next(offset)
+}
 
 func (f *filter) matches(r *record.Record) bool {
-	if f.empty() {
+	if f.next(r.Offset) != r.Offset {
+		return false
+	}
+	if len(f.HeaderName)+len(f.HeaderValue) == 0 {
 		return true
 	}
 	for headers := r.Headers(); ; {

@@ -29,6 +29,8 @@ type scanner struct {
 	examiner examiner
 	// examined counts its calls.
 	examined int64
+	// unmatched is scannedRecord.Unmatched for the record that it has examined last.
+	unmatched bool
 }
 
 // examiner applies a search to records.
@@ -92,7 +94,7 @@ func (s *scanner) forward() error {
 				r.Next = s.stoppedAt
 				return false
 			}
-			r.Next = max(r.Next, next)
+			r.Next = min(s.Filter.next(max(r.Next, next)), r.End)
 			return r.Next < r.End && s.hungry()
 		})
 		if err = cmp.Or(err, s.stopped); errors.Is(err, errOverdue) {
@@ -247,12 +249,13 @@ func (s *scanner) matches(r *record.Record) bool {
 	} else if found.typeError != "" {
 		s.result.TypeErrors, s.result.TypeError = s.result.TypeErrors+1, found.typeError
 	}
-	return found.matches
+	s.unmatched = !found.matches && err == nil && s.KeepsEmpty && r.Key == nil && r.Value == nil
+	return found.matches || s.unmatched
 }
 
 func (s *scanner) copyOf(r *record.Record, facts batchFacts) scannedRecord {
 	one := scannedRecord{Offset: r.Offset, Timestamp: r.Timestamp, Key: excerptOf(r.Key, s.KeyBytes), KeyDigest: skew.Digest(r.Key), Value: excerptOf(r.Value, s.ValueBytes), HeaderCount: r.HeaderCount, Batch: facts}
-	one.misses = s.result.misses
+	one.misses, one.Unmatched = s.result.misses, s.unmatched
 	if s.WholeHeaders {
 		one.Headers = wholeHeaders(r, s.KeyBytes+s.ValueBytes-len(one.Key.Data)-len(one.Value.Data))
 		return one

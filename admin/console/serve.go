@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -78,11 +79,24 @@ func (c *Console) submitPage(p *page) http.HandlerFunc {
 			err = result.err()
 		}
 		if err != nil {
-			c.newScreen(p, r).write(w, err)
+			c.screenAfterFailure(p, r, raw).write(w, err)
 			return
 		}
 		http.Redirect(w, raw, c.withNotice(result.Next, r.Principal(), p.Name, notice{Command: result.Command, Repeated: repeated}), http.StatusSeeOther)
 	}
+}
+
+// screenAfterFailure loads a page that lists what its form changes, with the parameters of the form's address.
+func (c *Console) screenAfterFailure(p *page, r *request, raw *http.Request) *screen {
+	if !p.reloads {
+		return c.newScreen(p, r)
+	}
+	ctx, cancel := context.WithTimeout(raw.Context(), requestTimeout) // the change has ended r.ctx
+	defer cancel()
+	r.ctx, r.form, r.peerTimeout = ctx, raw.URL.Query(), peerTimeout
+	s := c.newScreen(p, r)
+	s.Data, _ = p.load(c, r) // the error of the change matters more
+	return s
 }
 
 // withNotice adds to a page's address what led there, and the id of a notice about that.

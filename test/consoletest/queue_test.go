@@ -49,7 +49,7 @@ func (s *site) testQueues(b *browser) {
 	s.finish(worker, kgo.AckReject)
 	b.visit(s.ui("queues"), queue+"\t1\t0\t0\t0\t–\t1")
 	b.sound()
-	b.visit(s.ui("group?group="+url.QueryEscape(queue)), "records, in dlq.jobs")
+	b.visit(s.ui("group?group="+url.QueryEscape(queue)), "letters go to dlq.jobs")
 	b.sound()
 	b.visit(s.ui("redrive?group="+url.QueryEscape(queue)), "jobs 0 · 0", "rejected", "job"+markup)
 	b.sound()
@@ -76,7 +76,7 @@ func (s *site) testDeadJobs(b *browser) {
 	b.click("Dead jobs")
 	b.expect("chores 0 · 0")
 	b.sound()
-	b.value("document.getElementById('select-letters').click()")
+	b.value("document.querySelector('#jobs .select-all').click()")
 	b.click("Re-drive selected")
 	b.expect("available to the queue again")
 	if job := s.finish(worker, kgo.AckAccept); job.Offset != 0 {

@@ -107,9 +107,9 @@ func (a accessRig) testRepeatedRedrive() {
 	for range 3 {
 		a.visit(a.s.ui("redrive?group=mail"), "jobs 0 · 0", "jobs 0 · 2")
 		a.tick("[name=again]")
-		a.tick("[name=source][value^='jobs:0:0:']")
-		a.click("Re-drive selected")
-		a.expect("available to the queue again", "2\nrecords, in dlq.jobs")
+		a.tick("#letters [name=source][value^='jobs:0:0:']")
+		a.click("Re-drive selected letters")
+		a.expect("available to the queue again", "2\nrecords; letters go to dlq.jobs")
 		jobs.finish(worker, kgo.AckAccept)
 	}
 	if got := a.s.shell("ringlog queue describe mail --json"); !strings.Contains(strings.ReplaceAll(got, " ", ""), `"dead":2`) {

@@ -1,7 +1,6 @@
-// "Select all" in the list of dead letters. It takes the letters that a re-drive would accept.
+// "Select all" in the lists of dead jobs and dead letters. It takes the entries that a re-drive would accept.
 "use strict";
-(() => {
-  const all = document.getElementById("select-letters");
+document.querySelectorAll(".select-all").forEach(all => {
   if (!(all instanceof HTMLInputElement) || !all.form || !all.parentElement) return;
   const inputs = [...all.form.querySelectorAll("input")];
   const letters = inputs.filter(input => input.name === "source");
@@ -27,4 +26,4 @@
   all.form.addEventListener("change", update);
   all.parentElement.hidden = false;
   update();
-})();
+});
