@@ -32,6 +32,12 @@ func (c *call) authorize(request wire.Message) error {
 		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
 	case *wire.Acknowledge: // likewise
 		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
+	case *wire.CountDead: // likewise
+		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
+	case *wire.ListDead: // likewise
+		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
+	case *wire.Redrive: // likewise
+		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
 	case *wire.InitProducer:
 		return s.CheckProducer(q.TransactionalID)
 	case *wire.FindCoordinator:

@@ -161,6 +161,9 @@ func FuzzRequests(f *testing.F) {
 		wire.KindCommitV2:    withEpochs, wire.KindCommittedV2: withEpochs,
 		wire.KindPrepareDelete: &wire.PrepareDelete{Name: "t"}, wire.KindDeleteTopic: &wire.DeleteTopic{Name: "t", ID: p.Topic}, // deletion is disabled
 		wire.KindGroupSession:  &wire.DescribeGroup{Group: "g"},
+		wire.KindCountDead:     &wire.CountDead{Group: "g"},
+		wire.KindListDead:      &wire.ListDead{Group: "g", Partition: p, From: -7},
+		wire.KindRedrive:       &wire.Redrive{Group: "g", Partition: p, Offsets: []int64{1, 0}},
 		wire.KindRenewSession:  &wire.RenewSession{},
 		wire.KindDescribeGroup: &wire.DescribeGroup{Group: "g"},
 	} {

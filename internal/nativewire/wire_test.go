@@ -31,6 +31,8 @@ var vectors = []Message{
 	&Assignment{3, 5000, []Partition{partition}}, &GroupOffsets{member, positions},
 	&TxnCommit{Transaction{"x", Producer{5, 1}}, GroupOffsets{member, []Position{}}}, &EndTxn{Transaction{"x", Producer{5, 1}}, 1},
 	&Session{60000, topicID}, &RenewSession{topicID}, &CreateTopicV2{CreateTopic{"t", 0, 3, -1, []Config{}}, topicID},
+	&CountDead{"q"}, &DeadCounts{1, []DeadCount{{partition, "t", 3, 1}}}, &ListDead{"q", partition, 42}, &DeadList{7, 50, 0, []DeadRange{{42, 43, 1, "rejected", "no"}}},
+	&Redrive{"q", partition, 5, 1, []int64{42, 43}}, &Redriven{2, 1, []int64{}, []int64{43}},
 	&Throttled{1500}, &Progress{10000},
 	&PrepareDelete{"t"}, &DeleteTopic{"t", topicID}, &DescribeGroup{"g"},
 	&Group{9, "consumer", "Stable", []GroupMember{{"m", "i", "app", "/h", []Partition{partition}}}, []GroupTopic{{"t", topicID, []int64{-1, 42}}}},

@@ -86,3 +86,23 @@ func TestNativeAdministrationRevealsNoHiddenTopic(t *testing.T) {
 		t.Errorf("a classic group that reads a hidden topic: %+v", described)
 	}
 }
+
+func TestNativeCountOfDeadJobsOmitsHiddenTopics(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	check(f.admin.ProduceSync(f.ctx, &kgo.Record{}).FirstErr())
+	c := f.openQueue()
+	defer c.Close()
+	for len(c.acquire().Deliveries) == 0 {
+		check(f.ctx.Err())
+	}
+	c.call(wire.KindAcknowledge, &wire.Acknowledge{Group: name, Records: []wire.Ack{{Partition: c.partition, Outcome: wire.Reject}}}, new(wire.Acknowledged))
+	for partitions, granted := range []rights{{group: meta.OpRead}, {group: meta.OpRead, topic: meta.OpDescribe}} {
+		f.grant(granted)
+		var counts wire.DeadCounts
+		check(f.connectAlice().call(wire.KindCountDead, &wire.CountDead{Group: name}, &counts))
+		if len(counts.Partitions) != partitions {
+			t.Errorf("with %v: %+v", granted, counts)
+		}
+	}
+}

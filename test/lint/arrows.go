@@ -52,7 +52,7 @@ var arrows = []arrow{
 	{"group/coord/...", leaves, "coord reaches a replicated log through its own Log interface"},
 	{"engine/replica/...", append([]string{"engine"}, leaves...), "one partition decides from events; who sends them is not its business"},
 	{"raftctl/...", []string{"meta", "buffer", "raftctl/raftnode"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
-	{"client/...", []string{"record", "buffer", "group/offsetreset"}, "the client is a library of its own: it shares the batch format and the plan of a reset, and nothing else"},
+	{"client/...", []string{"record", "buffer", "group/offsetreset", "group/redrive"}, "the client is a library of its own: it shares the batch format, the plan of a reset and the loop of a re-drive, and nothing else"},
 	{"examples/...", []string{"client", "engine/store", "extension", "server", "server/servertest"}, "examples use the public API"},
 	{"perf/commit/...", []string{"perf", "engine/...", "engine/replica", "record", "buffer"}, "the storage engine is measured with the replica that a broker gives it, and nothing above"},
 	{"perf", []string{"perf/pacer", "perf/watchdog", "perf/wiretap", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},

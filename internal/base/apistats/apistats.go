@@ -33,6 +33,9 @@ const (
 	ConsumerGroupDescribe  API = 69
 	ShareFetch             API = 78
 	ShareAcknowledge       API = 79
+
+	DescribeShareGroupOffsets API = 90
+	AlterShareGroupOffsets    API = 91
 )
 
 // Recorder is safe for concurrent use. A nil Recorder counts nothing.
