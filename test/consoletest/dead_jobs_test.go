@@ -14,6 +14,7 @@ func TestDeadJobsHaveOneAnswer(t *testing.T) {
 	t.Parallel()
 	s, b := startSite(t, "ringlog.lag.interval.ms=200", "log.retention.check.interval.ms=200"), startBrowser(t)
 	b.tolerated = "status of 409"
+	b.open(s.ui("queues")) // a page that reads logs does not open from elsewhere
 	step := func(name string, run func(*browser)) {
 		t.Run(name, func(t *testing.T) {
 			s.t, b.t = t, t
