@@ -62,11 +62,13 @@ func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 		RequireCertificate: r.AdminRequireCertificate,
 		CookieName:         fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
 	}
-	for _, e := range slices.Insert(r.clientEndpoints(), 0, r.firstSecure()) {
-		if e.guard != nil { // a dedicated controller has no client listener
-			options.Clients = append(options.Clients, e.guard)
-		}
+	for _, listener := range r.security.StrictestFirst(r.kafkaPorts(), security.Port{Name: adminListener, Exposed: options.Exposed}) {
+		options.Clients = append(options.Clients, listener.Guard)
 	}
+	for _, e := range r.clientEndpoints()[len(r.listeners):] {
+		options.Clients = append(options.Clients, e.guard)
+	}
+	options.Clients = slices.DeleteFunc(options.Clients, func(guard *security.Listener) bool { return guard == nil })
 	return security.NewWeb(options)
 }
 

@@ -65,15 +65,17 @@ func (c *Config) mappedProtocol(name string) string {
 	return protocol
 }
 
-// firstSecure returns the first Kafka listener with SASL, or else with TLS, or else the first.
-func (r *resolved) firstSecure() *listenerConfig {
-	if r.isController() {
-		return &listenerConfig{protocol: plaintext}
+// port describes a listener for inheritance.
+func (e *listenerConfig) port() security.Port {
+	return security.Port{Name: e.name, Protocol: e.protocol, Exposed: !e.listen.loopback(), Guard: e.guard}
+}
+
+// kafkaPorts returns the listeners from which other ports inherit their security.
+func (r *resolved) kafkaPorts() (ports []security.Port) {
+	for _, e := range r.listeners {
+		ports = append(ports, e.port())
 	}
-	with := func(layer string) int {
-		return slices.IndexFunc(r.listeners, func(e *listenerConfig) bool { return strings.Contains(e.protocol, layer) }) + 1
-	}
-	return r.listeners[cmp.Or(with("SASL_SSL"), with("SASL"), with("SSL"), 1)-1]
+	return ports
 }
 
 func (r *resolved) isSecure() bool {
@@ -89,9 +91,9 @@ func (r *resolved) resolveSecurity() (err error) {
 	r.authority.KeyStores.Overrides, err = r.readKeyStores()
 	faults = append(faults, err)
 	r.protocols = map[string]string{}
-	configure := func(loopback bool, protocol string, names ...string) *security.Listener {
+	configure := func(settings security.Settings, loopback bool, protocol string, names ...string) *security.Listener {
 		r.protocols[names[0]] = protocol
-		l, err := r.security.WithLoginFile(r.loginFile, names...).NewListener(r.authority, r.Logger, protocol, names...)
+		l, err := settings.WithLoginFile(r.loginFile, names...).NewListener(r.authority, r.Logger, protocol, names...)
 		if l != nil {
 			l.FailureDelay = r.millis("connection.failed.authentication.delay.ms")
 		}
@@ -102,15 +104,15 @@ func (r *resolved) resolveSecurity() (err error) {
 		return l
 	}
 	for _, e := range r.listeners {
-		e.guard = configure(e.listen.loopback(), e.protocol, e.name)
+		e.guard = configure(r.security, e.listen.loopback(), e.protocol, e.name)
 	}
 	for _, e := range r.clientEndpoints()[len(r.listeners):] {
-		model := r.firstSecure()
-		e.protocol = cmp.Or(r.mappedProtocol(e.name), model.protocol)
-		e.guard = configure(e.listen.loopback(), e.protocol, e.name, model.name)
+		e.protocol = r.mappedProtocol(e.name)
+		settings, protocol, names := r.security.Inherit(r.kafkaPorts(), e.port())
+		e.protocol, e.guard = protocol, configure(settings, e.listen.loopback(), protocol, names...)
 	}
 	if r.AdminAddr != AdminOff {
-		r.adminSecurity = configure(!r.AdminAllowRemote, cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
+		r.adminSecurity = configure(r.security, !r.AdminAllowRemote, cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
 	}
 	faults = append(faults, inSetting("peer port", r.resolvePeerSecurity()))
 	for _, name := range slices.DeleteFunc(r.security.Unused(r.protocols), r.isForBrokers) {
@@ -132,7 +134,8 @@ func (r *resolved) resolveSecurity() (err error) {
 func (r *resolved) resolvePeerSecurity() (err error) {
 	names := r.peerListeners()
 	protocol := r.security[security.InterBrokerProtocol]
-	if r.peering == nil && cmp.Or(protocol, plaintext) != plaintext && r.firstSecure().protocol == plaintext {
+	anySecured := slices.ContainsFunc(r.listeners, func(e *listenerConfig) bool { return e.protocol != plaintext })
+	if r.peering == nil && cmp.Or(protocol, plaintext) != plaintext && !anySecured {
 		return fmt.Errorf("%s would have no effect: the broker has no peers and only PLAINTEXT listeners", security.InterBrokerProtocol)
 	}
 	for _, name := range names {

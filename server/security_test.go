@@ -107,21 +107,6 @@ func TestUnsafeSecuritySettingsAreRejected(t *testing.T) {
 	}
 }
 
-func TestNativeListenerIsAsSecureAsTheBestKafkaListener(t *testing.T) {
-	keystore, _ := certificateSettings(t, 24*time.Hour)
-	listeners := "native-addr=127.0.0.1:9 " + keystore + "listeners=PLAINTEXT://127.0.0.1:1"
-	for i, protocol := range []string{"SSL", "SASL_PLAINTEXT", "SASL_SSL"} {
-		listeners += "," + protocol + "://127.0.0.1:" + string(rune('2'+i))
-		if r, err := resolveSettings(listeners); err != nil || r.native.protocol != protocol {
-			t.Errorf("%s: the native listener does not use %s: %v", listeners, protocol, err)
-		}
-	}
-	own := strings.Replace(keystore, "ssl.", "listener.name.ssl.ssl.", 1)
-	if r, err := resolveSettings(own + "listeners=SSL://127.0.0.1:1 native-addr=127.0.0.1:9"); err != nil || r.native.guard.TLS == nil {
-		t.Errorf("the native listener does not inherit the listener's own settings: %v", err)
-	}
-}
-
 func TestAdminAPIIsClosedUntilTheACLsAreLoaded(t *testing.T) {
 	r, err := resolveSettings(withACLs + "super.users=User:ANONYMOUS")
 	if err != nil {

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,18 +39,16 @@ func (s Settings) NewAuthority() (*Authority, error) {
 func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, names ...string) (l *Listener, err error) {
 	l = &Listener{FailureDelay: failureDelay, authority: a, name: names[0]}
 	in := scope{s, names}
-	mode := in.get(clientAuth)
-	if strings.HasPrefix(protocol, "SASL") {
-		mode = in.override(clientAuth) // as in Kafka (KIP-684)
+	if hasSASL(protocol) {
 		if err := l.configureSASL(in, log); err != nil {
 			return nil, err
 		}
 	}
-	if strings.HasSuffix(protocol, "SSL") {
+	if hasTLS(protocol) {
 		if l.rules, err = parseRules(in.get(mappingRules)); err != nil {
 			return nil, err
 		}
-		l.clientAuth = clientAuthModes[mode]
+		l.clientAuth = in.clientAuthOf(protocol)
 		loader := &tlsLoader{scope: in, clientAuth: l.clientAuth, log: log}
 		files := &TLSFiles{port: l.name, log: log, settings: in, inspect: inspectServer, load: loader.load}
 		l.TLS, err = files.Config(), files.open(a)
@@ -59,7 +58,7 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 
 // Authenticates reports whether a listener would require a login or a certificate. It reads no files.
 func (s Settings) Authenticates(protocol string, names ...string) bool {
-	return strings.HasPrefix(protocol, "SASL") || protocol == "SSL" && scope{s, names}.get(clientAuth) == "required"
+	return hasSASL(protocol) || scope{s, names}.clientAuthOf(protocol) == tls.RequireAndVerifyClientCert
 }
 
 func (l *Listener) configureSASL(s scope, log *slog.Logger) (err error) {
