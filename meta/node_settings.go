@@ -24,6 +24,12 @@ func (i *Image) RecordedSecured(broker int32) bool {
 	return settings[SecuredSetting] != ""
 }
 
+// RecordedOpen reports whether a node has recorded its settings, and last did so without SecuredSetting.
+func (i *Image) RecordedOpen(node int32) bool {
+	settings, recorded := i.settingsOf(node)
+	return recorded && settings[SecuredSetting] == ""
+}
+
 // MayHaveSecuredBroker reports whether a broker has recorded SecuredSetting, or has yet to record its settings.
 func (i *Image) MayHaveSecuredBroker() bool {
 	return !i.Finalized(FeatureControllerSettings) || slices.ContainsFunc(i.Brokers(), func(b *Broker) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -14,6 +15,8 @@ import (
 
 // protections says whether this node has each protection.
 // Ports that the node does not open are absent, and "clients" stands for all client listeners together.
+// What the admin port lacks is absent too while no other machine could take advantage of that. The record then stays
+// as it is, and applies again when the port is exposed.
 func (r *resolved) protections() map[string]bool {
 	has := map[string]bool{}
 	note := func(port, kind string, on bool) {
@@ -33,6 +36,12 @@ func (r *resolved) protections() map[string]bool {
 	if r.AdminAddr != AdminOff {
 		noteProtocol("admin", r.protocols[adminListener])
 		note("admin", "certificates", r.AdminRequireCertificate || r.adminSecurity.RequiresCertificate())
+		for _, kind := range protectionKinds {
+			needless := !r.adminIsExposed() || kind == "tls" && r.AdminTLSProxy && !r.adminIsRemote()
+			if needless && !has["admin."+kind] {
+				delete(has, "admin."+kind)
+			}
+		}
 	}
 	if r.peering == nil {
 		return has
@@ -68,6 +77,7 @@ type securityGuard struct {
 
 	mu        sync.Mutex
 	own       securityRecord
+	notes     securityRecord // see unenforcedPrefix
 	announced securityRecord // by peers
 	settled   bool           // Settle has passed its checks
 	shared    bool           // the metadata has, or had, this node's record
@@ -107,7 +117,7 @@ func (g *securityGuard) check(own securityRecord, others []securityRecord) error
 func (g *securityGuard) fileRecord() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.own.String()
+	return latestOf(g.own, g.notes).String()
 }
 
 // Announce implements cluster.SecurityGuard. It includes removals, so that a new node knows which numbers are used.
@@ -149,11 +159,12 @@ func (g *securityGuard) CheckPeer(announced string) error {
 func (g *securityGuard) Settle(image *meta.Image) (string, error) {
 	before := g.fileRecord()
 	record, shared, err := g.decide(image)
-	if len(record) == 0 {
+	changed := g.fileRecord() != before
+	if len(record) == 0 && (err != nil || !changed) {
 		return "", err
 	}
 	// The default must not keep a node with a full disk from starting, unless that would leave an outdated file.
-	if !shared && (!g.found || record.String() == before) {
+	if len(record) == 0 || !shared && (!g.found || !changed) {
 		g.trySave()
 		return "", nil
 	}
@@ -171,14 +182,18 @@ func (g *securityGuard) trySave() {
 	_, _ = within(lookupTimeout, func() (struct{}, error) { return struct{}{}, g.save() })
 }
 
-// followLevel records what a finalization allows, so that the next startup is already checked.
+// followLevel records what a finalization allows, and notes users and ACLs that the node does not enforce, so that the
+// next startup is checked against both.
 func (g *securityGuard) followLevel(image *meta.Image) {
 	g.mu.Lock()
-	before := g.own
+	before, notesBefore := g.own, g.notes
+	if g.settled {
+		g.notes = g.policy.advanceNotes(g.notes, image.Access())
+	}
 	if g.settled && !g.complete && image.Finalized(meta.FeatureDefaultSecurity) {
 		g.record(image, g.own, nil)
 	}
-	changed := !maps.Equal(before, g.own)
+	changed := !maps.Equal(before, g.own) || !maps.Equal(notesBefore, g.notes)
 	g.mu.Unlock()
 	if changed {
 		g.trySave()
@@ -193,7 +208,14 @@ func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared
 	if err := cmp.Or(g.check(own, others), g.policy.checkUnrecorded(g.node, own, image)); err != nil {
 		return nil, false, err
 	}
+	// A standalone broker reads its metadata only now. In a cluster, others may have added users while this node was down.
+	if !image.Clustered() {
+		if err := g.policy.checkStoredAccess(g.node, own, g.notes, image); err != nil {
+			return nil, false, err
+		}
+	}
 	g.record(image, own, others)
+	g.notes = g.policy.advanceNotes(g.notes, image.Access())
 	return g.own, g.shares(), nil
 }
 
@@ -205,6 +227,8 @@ func (g *securityGuard) record(image *meta.Image, own securityRecord, others []s
 
 // load checks what the node has stored.
 func (g *securityGuard) load(copies securityCopies, stored *meta.Image) (err error) {
+	files := latestOf(copies.primary, copies.witnesses)
+	copies.primary, copies.witnesses = withoutNotes(copies.primary), withoutNotes(copies.witnesses)
 	if g.own, err = copies.newest(g.policy); err != nil {
 		return err
 	}
@@ -213,7 +237,8 @@ func (g *securityGuard) load(copies securityCopies, stored *meta.Image) (err err
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.found, g.own, g.newcomer = len(g.own) > 0, own, !registered
-	return cmp.Or(g.check(own, others), g.policy.checkUnrecorded(g.node, own, stored))
+	g.notes = onlyNotes(files)
+	return cmp.Or(g.check(own, others), g.policy.checkStoredAccess(g.node, own, g.notes, stored), g.policy.checkUnrecorded(g.node, own, stored))
 }
 
 // CheckOwn implements cluster.SecurityGuard.
@@ -250,7 +275,7 @@ func (set *diskSet) checkReturnedSecurity(dir string) error {
 	} else if err != nil && !set.guard.found {
 		return unknownSecurity(err)
 	}
-	if err = set.guard.merge(record); err != nil {
+	if err = set.guard.merge(withoutNotes(record)); err != nil {
 		set.life.fail(fmt.Errorf("server: the disk %s has returned: %w", dir, err))
 	}
 	return err
@@ -266,6 +291,8 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 	_, chosen := c.Broker[meta.KeepSecurityConfig]
 	policy := securityPolicy{keep: chosen && c.boolean(meta.KeepSecurityConfig), byDefault: !chosen, has: c.protections(), approvals: approvals}
 	policy.unsecured = !c.isSecure() && !c.isController()
+	policy.hasFile = c.hasFile
+	policy.anyLogin = slices.ContainsFunc(c.clientEndpoints(), func(e *listenerConfig) bool { return e.guard.Authenticates() })
 	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.disks.securitySaver()}
 	s.disks.guard = s.guard
 	copies, err := s.disks.readSecurityFiles()

@@ -131,6 +131,8 @@ type securityPolicy struct {
 	byDefault bool
 	// unsecured says that the node is a broker without ACLs and without a secured port.
 	unsecured bool
+	// anyLogin says that some client listener needs SASL or a certificate, and hasFile that a configuration file was read.
+	anyLogin, hasFile bool
 	// recordsAccess adds clientACLs and clientLogin to the record.
 	recordsAccess bool
 }
