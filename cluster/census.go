@@ -20,21 +20,23 @@ type Responder struct {
 	OtherGeneration bool
 }
 
-// Census probes the recorded addresses of all members, from outside the cluster. It leaves out nodes that are
-// unreachable, empty or of another cluster.
-func Census(ctx context.Context, image *meta.Image) ([]Responder, error) {
+// Census probes the recorded addresses of all members, from outside the cluster. A silent member accepts no connection,
+// which does not show that it has stopped: a firewall can drop or reject the probe. Neither list has the members at whose
+// address an empty node or one of another cluster responds.
+func Census(ctx context.Context, image *meta.Image) (responders []Responder, silent []meta.Member, err error) {
 	members := image.Members()
 	addresses := make([]string, len(members))
 	for i, m := range members {
 		addresses[i] = m.PeerAddress
 	}
-	var responders []Responder
 	for i, found := range Probe(ctx, addresses) {
-		if found.Open && (!found.Identified || found.ClusterID == image.ClusterID) {
+		if !found.Open {
+			silent = append(silent, members[i])
+		} else if !found.Identified || found.ClusterID == image.ClusterID {
 			responders = append(responders, Responder{Member: members[i], Identified: found.Identified, OtherGeneration: found.Identified && found.Generation != image.Generation()})
 		}
 	}
-	return responders, ctx.Err()
+	return responders, silent, ctx.Err()
 }
 
 // Port is what a probe has found at a peer address.

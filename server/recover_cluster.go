@@ -26,6 +26,8 @@ var (
 	ErrQuorumIntact = errors.New("server: the metadata quorum is not lost")
 	// ErrOtherGeneration is returned when a running node shows that the cluster was recovered without this one.
 	ErrOtherGeneration = errors.New("server: the cluster was already recovered from another node")
+	// ErrSilentVoters is returned when voters do not respond and RecoverOptions.Confirm is nil.
+	ErrSilentVoters = errors.New("server: voters that do not respond may still be running")
 )
 
 // RecoverOptions configures RecoverCluster.
@@ -36,6 +38,14 @@ type RecoverOptions struct {
 	Copy bool
 	// TakeStore makes the recovered cluster the owner of the remote store, which is read-only otherwise.
 	TakeStore bool
+	// Confirm is called before anything changes if the report has SilentVoters. An error cancels the recovery.
+	Confirm func(RecoverReport) error
+}
+
+// SilentVoter accepts no connection from the host of the recovery. It may be gone, or only unreachable.
+type SilentVoter struct {
+	NodeID  int32  `json:"node_id"`
+	Address string `json:"address"`
 }
 
 // RecoverReport describes a survivor as RecoverCluster found it.
@@ -53,6 +63,8 @@ type RecoverReport struct {
 	// Responding are the other members that still run, or whose peer ports accept connections.
 	Responding []int32              `json:"responding"`
 	Partitions []RecoveredPartition `json:"partitions"`
+	// SilentVoters would form a second cluster if they are running.
+	SilentVoters []SilentVoter `json:"silent_voters,omitempty"`
 	// RestoredDisks are older than the metadata: their replicas may lack records, whatever their state.
 	RestoredDisks []string `json:"restored_disks,omitempty"`
 	// RemoteStore is "take" or "read_only", or empty without tiered storage.
@@ -97,6 +109,9 @@ func RecoverCluster(ctx context.Context, dir string, options RecoverOptions) (Re
 	case r.refusal != nil:
 		r.report.Refusal = r.refusal.Error()
 	case !options.DryRun:
+		if err := options.confirm(r.report); err != nil {
+			return RecoverReport{}, err
+		}
 		for _, step := range r.steps() {
 			if err := step(); err != nil {
 				return RecoverReport{}, err
@@ -105,6 +120,16 @@ func RecoverCluster(ctx context.Context, dir string, options RecoverOptions) (Re
 		r.report.OldMetadata = r.survivor.OldPath()
 	}
 	return r.report, nil
+}
+
+func (o RecoverOptions) confirm(report RecoverReport) error {
+	switch {
+	case len(report.SilentVoters) == 0:
+		return nil
+	case o.Confirm == nil:
+		return fmt.Errorf("%w: %+v", ErrSilentVoters, report.SilentVoters)
+	}
+	return o.Confirm(report)
 }
 
 // JoinRecoveredCluster makes another stopped survivor discard its metadata at the next startup, and bring its logs
@@ -230,8 +255,13 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 	if options.Copy {
 		return r, nil
 	}
-	responders, err := cluster.Census(ctx, r.survivor.Image)
+	responders, silent, err := cluster.Census(ctx, r.survivor.Image)
 	r.judge(responders)
+	for _, m := range silent {
+		if m.Voter && m.ID != r.identity.nodeID {
+			r.report.SilentVoters = append(r.report.SilentVoters, SilentVoter{m.ID, m.PeerAddress})
+		}
+	}
 	return r, err
 }
 

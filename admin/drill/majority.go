@@ -48,7 +48,7 @@ func loseMajority(ctx context.Context, r *Run) error {
 
 // recoverFrom runs `ringlog cluster recover` and returns the topics that need an unclean election.
 func (r *Run) recoverFrom(ctx context.Context, survivor *devcluster.Node) (topics []string, err error) {
-	output, err := r.command(ctx, "cluster", "recover", "--json", "--data-dir", survivor.DataDir)
+	output, err := r.command(ctx, "cluster", "recover", "--yes", "--json", "--data-dir", survivor.DataDir)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -21,7 +22,7 @@ func newClusterRecover(app *application) *cobra.Command {
 		Short: "Rebuild a cluster from one node after most voters lost their disks",
 		Long: `Make a stopped node the only voter of its cluster. Then start all nodes as usual, the lost ones with empty data directories. The cluster has the records and group offsets that this node holds; anything acknowledged after it stopped is lost.
 
-The command names the partitions that need cluster elect --unclean. It deletes no record, asks no question, and refuses while a majority of the voters respond.
+The command names the partitions that need cluster elect --unclean. It deletes no record, and refuses while a majority of the voters respond. A voter that does not respond may only be unreachable, so the command names each one and asks you to confirm that it has stopped.
 
 If several nodes kept their data, recover the one with the highest term and index in --dry-run, and use --join on the others.`,
 		Example: `  ringlog cluster recover --data-dir /var/lib/ringlog --dry-run
@@ -39,16 +40,21 @@ If several nodes kept their data, recover the one with the highest term and inde
 	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")
 	flags.BoolVar(&options.TakeStore, "take-store", false, "write to and delete from the remote store of tiered storage (default true, or false with --copy)")
 	join := flags.Bool("join", false, "on another survivor or a replaced directory: take the cluster's metadata at the next startup, and keep its logs")
+	yes := flags.BoolP("yes", "y", false, "confirm that the voters that do not respond have stopped")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		switch {
 		case *dir == "":
 			return usageErrorf("--data-dir is missing")
-		case *join && options != server.RecoverOptions{}:
+		case *join && (options.DryRun || options.Copy || options.TakeStore):
 			return usageErrorf("--join cannot be combined with --dry-run, --copy or --take-store")
 		case *join:
 			return app.joinRecovered(*dir)
 		case !flags.Changed("take-store"):
 			options.TakeStore = !options.Copy
+		}
+		options.Confirm = func(r server.RecoverReport) error {
+			printSilentVoters(app.errorOutput, r.SilentVoters)
+			return app.confirmLoss(ctx, *yes, "Continue only if you have checked that each has stopped.", "nothing was changed")
 		}
 		report, err := server.RecoverCluster(ctx, *dir, options)
 		if err != nil {
@@ -57,6 +63,15 @@ If several nodes kept their data, recover the one with the highest term and inde
 		return app.print(report, func() { app.printRecovery(report, options) })
 	})
 	return command
+}
+
+func printSilentVoters(out io.Writer, voters []server.SilentVoter) {
+	for _, v := range voters {
+		fmt.Fprintf(out, "Voter %d does not respond at %s.\n", v.NodeID, printable(v.Address))
+	}
+	if len(voters) > 0 {
+		fmt.Fprintln(out, "If these voters are running and only unreachable from here, a recovery creates a second cluster.")
+	}
 }
 
 // joinReport is the result of `cluster recover --join`.
@@ -141,6 +156,9 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 	}
 	if len(r.Responding) > 0 && r.Refusal == "" {
 		fmt.Fprintf(out, "Nodes %v may still be running. Stop them and run recover --join on them.\n", r.Responding)
+	}
+	if r.DryRun {
+		printSilentVoters(out, r.SilentVoters)
 	}
 	switch {
 	case r.Refusal != "":

@@ -10,7 +10,7 @@ import (
 var unpromptedCommands = []string{
 	"clients unsubscribe",
 	"cluster balance", "cluster decommission", "cluster elect", "cluster expiry resume", "cluster logs adopt", "cluster move",
-	"cluster recover", "cluster upgrade finalize", "cluster voters remove", "cluster voters replace",
+	"cluster upgrade finalize", "cluster voters remove", "cluster voters replace",
 	"disk accept", "disk drain", "disk identify", "disk move", "disk repair", "disk replace",
 	"group reset",
 	"mirror delete", "mirror failover", "mirror promote", "mirror resync",

@@ -61,7 +61,7 @@ func TestKeepingSurvivesKills(t *testing.T) {
 	must(t, held.Launch())
 	s.awaitConflict(held)
 	s.Kill()
-	for delay, argv := time.Millisecond, s.recoverArgv(held); ; delay += delay / 4 {
+	for delay, argv := time.Millisecond, s.recoverArgv(held, "--yes"); ; delay += delay / 4 {
 		ctx, cancel := context.WithTimeout(t.Context(), delay)
 		output, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
 		killed := ctx.Err() != nil

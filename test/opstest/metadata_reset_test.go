@@ -86,7 +86,7 @@ func (s *site) followWhileStopped(fix adminwire.Fix) {
 	for _, step := range fix.Steps {
 		for _, n := range slices.Concat(s.Nodes, s.Controllers) {
 			if step.Action == adminwire.ActionRun && n.ID == *step.Node {
-				s.onHost(strings.Fields(strings.Replace(strings.Join(step.Command[1:], " "), adminwire.DataDirs, n.DataDir, 1))...)
+				s.onHost(strings.Fields(strings.Replace(strings.Join(step.Command[1:], " ")+" --yes", adminwire.DataDirs, n.DataDir, 1))...)
 			}
 		}
 	}

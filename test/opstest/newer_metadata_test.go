@@ -52,6 +52,9 @@ func (s *site) remedy(commands []string, prefix string) (output string) {
 	s.t.Helper()
 	for _, line := range slices.Compact(slices.Sorted(slices.Values(commands))) {
 		if strings.HasPrefix(line, prefix) && !strings.Contains(line, adminwire.DataDirs) {
+			if strings.HasPrefix(line, "cluster recover") {
+				line += " --yes" // the other voters are stopped
+			}
 			printed, err := s.local(line)
 			if output += printed; err != nil {
 				s.t.Fatalf("%s: %v\n%s", line, err, printed)

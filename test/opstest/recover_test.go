@@ -24,10 +24,10 @@ func (s *site) recoverArgv(n *devcluster.Node, flags ...string) []string {
 	return append([]string{ringlogtest.Binary(s.t), "cluster", "recover", "--data-dir", n.DataDir}, flags...)
 }
 
-// recover expects `cluster recover` to succeed, and returns its output.
+// recover confirms `cluster recover`, expects it to succeed, and returns its output.
 func (s *site) recover(n *devcluster.Node, flags ...string) string {
 	s.t.Helper()
-	output, err := s.exec(s.recoverArgv(n, flags...))
+	output, err := s.exec(s.recoverArgv(n, append(flags, "--yes")...))
 	if err != nil {
 		s.t.Fatalf("recover: %v\n%s", err, output)
 	}
@@ -86,6 +86,14 @@ func TestRunbookRecoverAfterTwoDisksAreLost(t *testing.T) {
 	s.Kill()
 	s.loseDisks(s.Nodes[0], s.Nodes[1])
 	s.fails(s.recoverArgv(s.Nodes[0]), "the data directory is empty")
+	for _, lost := range s.Nodes[:2] { // from here they cannot be told from voters behind a firewall
+		silent := fmt.Sprintf("Voter %d does not respond at %s", lost.ID, lost.Peer)
+		s.fails(s.recoverArgv(survivor), silent)
+		s.fails(s.recoverArgv(survivor, "--json"), "to confirm: --yes")
+		if output := s.recover(survivor, "--dry-run"); !strings.Contains(output, silent) {
+			t.Fatalf("want %q in:\n%s", silent, output)
+		}
+	}
 
 	must(t, s.Nodes[0].Launch()) // empty nodes may start first, and do not count as voters
 	must(t, s.Nodes[1].Launch())
@@ -93,8 +101,16 @@ func TestRunbookRecoverAfterTwoDisksAreLost(t *testing.T) {
 		LastTerm  uint64 `json:"last_term"`
 		LastIndex uint64 `json:"last_index"`
 		Refusal   string
+		Silent    []any `json:"silent_voters"`
 	}
-	must(t, json.Unmarshal([]byte(s.recover(survivor, "--dry-run", "--json")), &report))
+	must(t, devcluster.Await(t.Context(), "the empty nodes to respond, so that nothing needs confirmation", func(context.Context) error {
+		report.Silent = nil
+		must(t, json.Unmarshal([]byte(s.recover(survivor, "--dry-run", "--json")), &report))
+		if len(report.Silent) > 0 {
+			return fmt.Errorf("silent: %v", report.Silent)
+		}
+		return nil
+	}))
 	if report.LastTerm == 0 || report.LastIndex == 0 || report.Refusal != "" {
 		t.Fatalf("dry run: %+v", report)
 	}

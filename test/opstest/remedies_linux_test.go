@@ -165,7 +165,7 @@ func (in *incident) apply(kind health.Kind, fix adminwire.Fix) {
 		case strings.Contains(step.Note, "`ringlog dump"):
 			in.export(step)
 		case slices.Contains(step.Command, "recover") && !slices.Contains(step.Command, "--join"):
-			in.withoutProxies(func() { in.onNode(*step.Node, strings.Join(step.Command, " ")) })
+			in.withoutProxies(func() { in.onNode(*step.Node, strings.Join(step.Command, " ")+" --yes") })
 		case step.Action == adminwire.ActionRun && step.Node != nil:
 			in.onNode(*step.Node, strings.Join(step.Command, " "))
 		case step.Action == adminwire.ActionManual:

@@ -204,7 +204,7 @@ func (r *run) recoverCluster(s step, survivor *node) {
 	}
 	// The command states that what the survivor lacks is lost. With dedicated controllers it says so only of metadata.
 	held := r.copies([]*node{survivor})
-	arguments := []string{"cluster", "recover", "--data-dir", survivor.dataDirs()}
+	arguments := []string{"cluster", "recover", "--yes", "--data-dir", survivor.dataDirs()}
 	if s.Duration > 0 {
 		r.command(s.Duration, arguments...)
 	}
