@@ -28,12 +28,18 @@ func (n *Node) stopState() restart.Peer {
 func (n *Node) AnnounceShutdown() { n.exiting.Store(true) }
 
 // StopWait is the wait of a node whose stop has been decided. The zero value is ready to use.
-type StopWait struct{ full restart.FullStop }
+type StopWait struct {
+	// Announce tells other nodes that ask, until a while after the last check, that this one is about to stop.
+	Announce bool
 
-// Check is like CheckStop, but also passes if all nodes are being stopped. For a while afterwards, other nodes that
-// ask learn that this one is about to stop.
+	full restart.FullStop
+}
+
+// Check is like CheckStop, but also passes if all nodes are being stopped.
 func (w *StopWait) Check(ctx context.Context, n *Node, names restart.Names) error {
-	n.stopping.Store(int64(time.Since(n.began) + announcementTimeout))
+	if w.Announce {
+		n.stopping.Store(int64(time.Since(n.began) + announcementTimeout))
+	}
 	peers := n.askPeers(ctx)
 	if w.full.Observe(time.Since(n.began), n.image(), n.id(), peers) {
 		return nil

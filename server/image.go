@@ -84,13 +84,12 @@ func (c *Config) ensureImageDefaults(variables []variable) error {
 	return nil
 }
 
-// openReadySocket serves `ringlog ready`, the image's health check, and `ringlog doctor`.
+// openReadySocket serves `ringlog ready`, which is the image's health check and the chart's preStop hook, and `ringlog doctor`.
 func (s *Server) openReadySocket() {
 	if s.config.image == nil {
 		return
 	}
-	var err error
-	s.closeReadySocket, err = readysocket.Listen(s.config.image.root, func() readysocket.Status {
+	closeReady, err := readysocket.Listen(s.config.image.root, func() readysocket.Status {
 		health := s.diagnoseFor(context.Background(), true)
 		damaged, _ := health.Details["damaged_ranges"].(int64)      // only a broker that serves has them
 		problems, _ := json.Marshal(health.Details[problemsDetail]) // plain data always encodes
@@ -98,5 +97,16 @@ func (s *Server) openReadySocket() {
 	})
 	if err != nil {
 		s.config.Logger.Warn("ringlog ready cannot check this node", "error", err)
+		return
+	}
+	s.closeReadySocket = closeReady
+	closeStop, err := readysocket.ListenForStop(s.config.image.root, s.stopHook())
+	if err != nil {
+		s.config.Logger.Warn("ringlog ready cannot check this node", "error", err)
+		return
+	}
+	s.closeReadySocket = func() {
+		closeStop()
+		closeReady()
 	}
 }

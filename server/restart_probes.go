@@ -7,19 +7,18 @@ import (
 	"strings"
 
 	"ringlog/admin/endpoint"
-	"ringlog/cluster"
 	"ringlog/cluster/restart"
 	"ringlog/meta"
 )
 
 // restartProbes pace rolling restarts. /restartz covers the cluster. /insyncz covers this node only, so that one
 // failed node does not make the others unready; when it passes on every node, so does /restartz.
-// /stopz delays a stop that has already been decided, as the preStop hook of a pod.
+// /stopz delays a stop that has already been decided; see stop_hook.go.
 func (s *Server) restartProbes() []endpoint.Probe {
 	return []endpoint.Probe{
 		{Path: "/restartz", Check: s.probeRestart},
 		{Path: "/insyncz", Check: s.probeInSync},
-		{Path: "/stopz", Check: s.probeStop, BeginWait: s.beginStopWait},
+		{Path: "/stopz", Check: s.probeStop, BeginWait: s.beginStopProbe},
 	}
 }
 
@@ -88,13 +87,6 @@ func (s *Server) probeRestart(ctx context.Context) (string, error) {
 
 func (s *Server) probeStop(ctx context.Context) (string, error) {
 	return s.checkStop(func() error { return s.cluster.CheckStop(ctx, s.probeNames(ctx)) })
-}
-
-func (s *Server) beginStopWait() func(context.Context) (string, error) {
-	var wait cluster.StopWait
-	return func(ctx context.Context) (string, error) {
-		return s.checkStop(func() error { return wait.Check(ctx, s.cluster, s.probeNames(ctx)) })
-	}
 }
 
 // checkStop calls inCluster if this node is serving in a cluster.

@@ -49,7 +49,7 @@ type probeRunner struct {
 func (p probeRunner) run(w http.ResponseWriter, r *http.Request) (string, error) {
 	text := r.URL.Query().Get("wait")
 	if p.BeginWait == nil || text == "" {
-		return p.check(r.Context(), p.Check)
+		return checkWithin(r.Context(), p.Check, p.requestTimeout/2)
 	}
 	wait, err := time.ParseDuration(text)
 	if err != nil || wait < 0 {
@@ -64,14 +64,15 @@ func (p probeRunner) run(w http.ResponseWriter, r *http.Request) (string, error)
 	}
 	// Without the later deadline the client still waits, and only misses the response.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(wait + p.requestTimeout))
-	return p.await(r.Context(), wait)
+	end := time.Now().Add(wait)
+	return Await(r.Context(), p.BeginWait(), p.requestTimeout/2, func() time.Time { return end })
 }
 
-func (p probeRunner) await(ctx context.Context, wait time.Duration) (string, error) {
-	check := p.BeginWait()
-	for end := time.Now().Add(wait); ; {
-		sentence, err := p.check(ctx, check)
-		if err == nil || !time.Now().Before(end) {
+// Await repeats a check, each time for at most timeout, until it passes or the deadline has come. It checks at least once.
+func Await(ctx context.Context, check func(context.Context) (string, error), timeout time.Duration, deadline func() time.Time) (string, error) {
+	for {
+		sentence, err := checkWithin(ctx, check, timeout)
+		if err == nil || !time.Now().Before(deadline()) {
 			return sentence, err
 		}
 		select {
@@ -82,8 +83,8 @@ func (p probeRunner) await(ctx context.Context, wait time.Duration) (string, err
 	}
 }
 
-func (p probeRunner) check(ctx context.Context, check func(context.Context) (string, error)) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.requestTimeout/2)
+func checkWithin(ctx context.Context, check func(context.Context) (string, error), timeout time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return check(ctx)
 }

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ringlog/internal/base/readysocket"
 )
@@ -36,6 +38,24 @@ func TestReadyFollowsTheNode(t *testing.T) {
 	ready.Store(true)
 	expectInImage(t, root, exitOK, "state", "ready")
 	expectInImage(t, "", exitFailed, "/readyz", "ready")
+}
+
+func TestStopWaitReportsTheVerdictOfTheNode(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip(needsLinux)
+	}
+	root := t.TempDir()
+	expectInImage(t, root, exitFailed, "no node responds", "ready", "--stop-wait=0s")
+	stop, err := readysocket.ListenForStop(root, func(_ context.Context, wait time.Duration) readysocket.StopResult {
+		return readysocket.StopResult{Safe: wait > 0, Sentence: "after " + wait.String()}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	expectInImage(t, root, exitOK, "after 2m0s", "ready", "--stop-wait=120s")
+	expectInImage(t, root, exitFailed, "after 0s", "ready", "--stop-wait=0s")
+	expectInImage(t, root, exitUsage, "negative", "ready", "--stop-wait=-1s")
 }
 
 func TestKafkaScriptAsCommandIsExplained(t *testing.T) {

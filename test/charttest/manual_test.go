@@ -103,6 +103,9 @@ func testStoppedNode(n namespace) {
 	if repair.ExitCode() != 0 {
 		n.t.Errorf("the command exited with %d:\n%s", repair.ExitCode(), n.Log(repair))
 	}
+	if log := n.Log(repair); !strings.Contains(log, "A recovery would be refused") {
+		n.t.Errorf("the command has not found the running voters:\n%s", log)
+	}
 	w.awaitProgress()
 	r.follow(section, "helm upgrade")
 	n.awaitRollout()

@@ -5,11 +5,14 @@ import (
 	"os"
 	"slices"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 )
 
 const (
 	ownNamespace = "map[podSelector:map[]]"
 	nodesOnly    = "[] from [map[podSelector:map[matchExpressions:[map[key:app operator:In values:[ringlog ringlog-controller]]]]]]"
+	repairPod    = "[{9093}] from [map[podSelector:map[matchLabels:map[app:ringlog-repair]]]]"
 	openAdmin    = "[{9644}] from []"
 )
 
@@ -29,21 +32,32 @@ func expectRules(t *testing.T, manifest string, want ...string) {
 
 // The manifest has the chart's defaults.
 func TestManifestAdmitsOnlyItsNamespace(t *testing.T) {
-	expectRules(t, read(t, manifestPath), nodesOnly, "[{9092}] from ["+ownNamespace+"]", openAdmin)
+	expectRules(t, read(t, manifestPath), nodesOnly, repairPod, "[{9092}] from ["+ownNamespace+"]", openAdmin)
+}
+
+// cluster recover looks for running voters from the manual's repair pod.
+func TestPolicyAdmitsTheRepairPodOfTheManual(t *testing.T) {
+	var pod struct {
+		Metadata struct{ Labels map[string]any }
+	}
+	must(t, yaml.Unmarshal([]byte(reader{namespace: namespace{t: t}}.snippet("Commands for a stopped node", "kind: Pod")), &pod))
+	if rule := fmt.Sprintf("[{9093}] from [map[podSelector:map[matchLabels:%v]]]", pod.Metadata.Labels); rule != repairPod {
+		t.Errorf("the pod needs the rule %s, and the policy has %s", rule, repairPod)
+	}
 }
 
 func TestPolicyValues(t *testing.T) {
 	useTools(t)
 	const shop = "map[namespaceSelector:map[matchLabels:map[kubernetes.io/metadata.name:shop]]]"
-	expectRules(t, render(t, profile("full")), nodesOnly, "[{9092}] from ["+ownNamespace+" "+shop+"]", openAdmin, "[{9094}] from []")
-	expectRules(t, render(t, "--set=networkPolicy.clientNamespaces={*}"), nodesOnly, "[{9092}] from []", openAdmin)
+	expectRules(t, render(t, profile("full")), nodesOnly, repairPod, "[{9092}] from ["+ownNamespace+" "+shop+"]", openAdmin, "[{9094}] from []")
+	expectRules(t, render(t, "--set=networkPolicy.clientNamespaces={*}"), nodesOnly, repairPod, "[{9092}] from []", openAdmin)
 	expectRules(t, render(t, "--set=config.http-addr=:8080,broker.config.native-addr=0.0.0.0:9192"),
-		nodesOnly, "[{9092} {8080} {9192}] from ["+ownNamespace+"]", openAdmin)
+		nodesOnly, repairPod, "[{9092} {8080} {9192}] from ["+ownNamespace+"]", openAdmin)
 	expectRules(t, render(t, "--set=networkPolicy.kafkaFrom[0].ipBlock.cidr=10.0.0.0/8,networkPolicy.adminFrom[0].ipBlock.cidr=10.1.0.0/16"),
-		nodesOnly, "[{9092}] from [map[ipBlock:map[cidr:10.0.0.0/8]]]", "[{9644}] from [map[ipBlock:map[cidr:10.1.0.0/16]]]")
+		nodesOnly, repairPod, "[{9092}] from [map[ipBlock:map[cidr:10.0.0.0/8]]]", "[{9644}] from [map[ipBlock:map[cidr:10.1.0.0/16]]]")
 	expectRules(t, render(t, "--set=networkPolicy.enabled=false"))
 	// A dry run or a diff cannot look up the current policy, and must not fail for that.
-	expectRules(t, render(t, "--is-upgrade"), nodesOnly, "[{9092}] from ["+ownNamespace+"]", openAdmin)
+	expectRules(t, render(t, "--is-upgrade"), nodesOnly, repairPod, "[{9092}] from ["+ownNamespace+"]", openAdmin)
 }
 
 // The pods get no volumes, and so stay pending.

@@ -2,7 +2,7 @@
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./test/charttest -run Generated -rewrite
-# Checksum: 43e7e41676b3a31be94dae2724fb06b527d942e8335945dcdd1411607489141b
+# Checksum: b70235982395bd62f96324fea0aa25420aaedda9674c477c62da8a7d7b0fdd5d
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -17,9 +17,12 @@ spec:
   podSelector: {matchExpressions: [{key: app, operator: In, values: [ringlog, ringlog-controller]}]}
   policyTypes: [Ingress]
   ingress:
-    # Only the nodes reach the peer port.
+    # Only the nodes reach the peer port, and a pod with this label, in which cluster recover looks for running voters.
     - from:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [ringlog, ringlog-controller]}]}
+    - ports: [{port: 9093}]
+      from:
+        - podSelector: {matchLabels: {app: ringlog-repair}}
     # Clients. An empty podSelector stands for all pods of this namespace.
     - ports: [{"port":9092}]
       from:
@@ -142,11 +145,11 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           # A changed template, as in a rollback, deletes the highest pod even while another is down. This delays its stop.
+          # The hook runs in the container, because only a caller there may announce a stop to the other nodes.
           lifecycle:
             preStop:
-              httpGet:
-                path: /stopz?wait=120s
-                port: admin
+              exec:
+                command: [ringlog, ready, --stop-wait=120s]
           resources:
             limits:
               memory: 2Gi

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peerProcess returns the id of the process that listens, or 0 if it is in another PID namespace.
+// peerProcess returns the id of the process at the other end, or 0 if it is in another PID namespace.
 func peerProcess(conn *net.UnixConn) (int, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -23,6 +23,7 @@ const RootVariable = "RINGLOG_IMAGE_ROOT"
 const (
 	statusBytesMax = 64 << 10
 	writeTimeout   = time.Second
+	requestTimeout = 5 * time.Second
 	acceptBackoff  = 50 * time.Millisecond
 )
 
@@ -43,7 +44,15 @@ func address(root string) string {
 
 // Listen reports status until stop is called. root is the root directory of the image.
 func Listen(root string, status func() Status) (stop func(), err error) {
-	listener, err := net.Listen("unix", address(root))
+	return accept(address(root), func(conn *net.UnixConn) {
+		defer conn.Close()
+		respond(conn, status())
+	})
+}
+
+// accept passes one connection after another to serve, until stop is called.
+func accept(name string, serve func(*net.UnixConn)) (stop func(), err error) {
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: name})
 	if err != nil {
 		return nil, err
 	}
@@ -51,31 +60,44 @@ func Listen(root string, status func() Status) (stop func(), err error) {
 	go func() {
 		defer close(done)
 		for {
-			conn, err := listener.Accept()
+			conn, err := listener.AcceptUnix()
 			if errors.Is(err, net.ErrClosed) {
 				return
 			} else if err != nil {
 				time.Sleep(acceptBackoff)
 				continue
 			}
-			_ = conn.SetDeadline(time.Now().Add(writeTimeout))
-			_ = json.NewEncoder(conn).Encode(status()) // the caller reports a missing response
-			_ = conn.Close()
+			serve(conn)
 		}
 	}()
 	return func() { _ = listener.Close(); <-done }, nil
 }
 
+func respond(conn net.Conn, response any) {
+	_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+	_ = json.NewEncoder(conn).Encode(response) // the caller reports a missing response
+}
+
 // Ask returns the status of the broker that listens with the same root.
 func Ask(ctx context.Context, root string) (status Status, err error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", address(root))
+	err = exchange(ctx, address(root), nil, &status)
+	return status, err
+}
+
+// exchange sends request, unless it is nil, and reads the response.
+func exchange(ctx context.Context, name string, request, response any) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", name)
 	if err != nil {
-		return status, err
+		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	err = json.NewDecoder(io.LimitReader(conn, statusBytesMax)).Decode(&status)
-	return status, err
+	if request != nil {
+		if err := json.NewEncoder(conn).Encode(request); err != nil {
+			return err
+		}
+	}
+	return json.NewDecoder(io.LimitReader(conn, statusBytesMax)).Decode(response)
 }
 
 // Process returns the id of the process that listens with the same root. That process need not respond.

@@ -66,14 +66,11 @@ containers:
       httpGet: {path: /insyncz, port: admin{{ if $values.tls.enabled }}, scheme: HTTPS{{ end }}}
       {{- toYaml $values.readinessProbe | nindent 6 }}
     # A changed template, as in a rollback, deletes the highest pod even while another is down. This delays its stop.
+    # The hook runs in the container, because only a caller there may announce a stop to the other nodes.
     lifecycle:
       preStop:
-        httpGet:
-          path: /stopz?wait={{ max (sub $grace 60) (div $grace 2) }}s
-          port: admin
-          {{- if $values.tls.enabled }}
-          scheme: HTTPS
-          {{- end }}
+        exec:
+          command: [ringlog, ready, --stop-wait={{ max (sub $grace 60) (div $grace 2) }}s]
     resources: {{- toYaml $pool.resources | nindent 6 }}
     securityContext: {{- toYaml $values.containerSecurityContext | nindent 6 }}
     volumeMounts: {{- toYaml $mounts | nindent 6 }}

@@ -20,9 +20,12 @@ spec:
   podSelector: {{ $nodes }}
   policyTypes: [Ingress]
   ingress:
-    # Only the nodes reach the peer port.
+    # Only the nodes reach the peer port, and a pod with this label, in which cluster recover looks for running voters.
     - from:
         - podSelector: {{ $nodes }}
+    - ports: [{port: 9093}]
+      from:
+        - podSelector: {matchLabels: {app: {{ $name }}-repair}}
     # Clients. An empty podSelector stands for all pods of this namespace.
     - ports: {{ toJson $ports }}
       {{- if not (has "*" $others) }}
