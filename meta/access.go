@@ -88,11 +88,27 @@ func (a *Access) Quota(entity QuotaEntity, key string) float64 {
 type AlterAccess struct {
 	AddACLs     []ACL        `json:"add_acls"`
 	RemoveACLs  []ACL        `json:"remove_acls"`
-	Credentials []Credential // zero Iterations deletes
+	Credentials []Credential // zero Iterations deletes; of several for one user and mechanism, the first applies
 	Quotas      []Quota      // a zero Value deletes
 	DecoyKey    Secret       // used if there is none yet
 	// Bootstrap makes the command do nothing if a user was ever created.
 	Bootstrap bool
+}
+
+// EndingLogins returns the command so that every node ends the logins of the credentials that it changes. Each
+// credential is followed by its own deletion. The first entry wins, so all releases store the same.
+func (command AlterAccess) EndingLogins() AlterAccess {
+	credentials := slices.Clone(command.Credentials)
+	for _, c := range command.Credentials {
+		credentials = append(credentials, Credential{User: c.User, Mechanism: c.Mechanism})
+	}
+	command.Credentials = credentials
+	return command
+}
+
+// EndsLogins reports whether the command ends the logins with a credential if it changes that credential.
+func (command AlterAccess) EndsLogins(user string, mechanism int8) bool {
+	return slices.Contains(command.Credentials, Credential{User: user, Mechanism: mechanism})
 }
 
 func (command AlterAccess) apply(c *change) (Result, error) {

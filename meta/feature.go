@@ -58,6 +58,7 @@ const (
 	FeatureDiskLatency
 	FeatureWaitingJobs
 	FeatureDeadList
+	FeatureEndedLogins
 	featureCount
 )
 
@@ -136,6 +137,7 @@ var featureTable = [featureCount]struct {
 
 	FeatureWaitingJobs: {"waiting-jobs", 7, whenFinalized, "Jobs that are postponed or wait for a retry do not count toward a queue's limit of record locks"},
 	FeatureDeadList:    {"dead-list", 7, whenFinalized, "A queue lists every dead job, also if it has a dead-letter topic, and counts those that retention removes"},
+	FeatureEndedLogins: {"ended-logins", 7, whenFinalized, "Every node closes the connections of a password that the command or the console has replaced"},
 }
 
 // Features returns all features in the order of their levels.

@@ -71,6 +71,16 @@ func (a *Access) HasUser(principal string) bool {
 	return found
 }
 
+// TokensOf returns the tokens whose HMAC a principal has received: those that it owns, or has requested for others.
+func (a *Access) TokensOf(principal string) (tokens []*Token) {
+	for _, t := range a.Tokens {
+		if t.Owner == principal || t.Requester == principal {
+			tokens = append(tokens, t)
+		}
+	}
+	return tokens
+}
+
 func (i *Image) setTokens(tokens []*Token) {
 	next := *i.Access()
 	if next.Tokens = nil; len(tokens) > 0 {

@@ -43,8 +43,8 @@ type Options struct {
 	// that the snapshot has its changes. keep makes a durable copy of the file and returns its path. An error ends the Controller.
 	Replacing func(own, snapshot *meta.Image, keep func() (string, error)) error
 	// Observe, if set, is called for each command and each snapshot from the leader, before Image shows it. Unlike a
-	// subscriber it sees every step, so it must not block.
-	Observe func(before, after *meta.Image)
+	// subscriber it sees every step, so it must not block. command is nil for a snapshot.
+	Observe func(before, after *meta.Image, command meta.Command)
 	// DirectoryID, if set, must be the one that the cluster has for this node.
 	DirectoryID [16]byte
 	// Voters are the quorum that Create starts with, this broker among them; the default is

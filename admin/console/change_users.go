@@ -4,11 +4,13 @@ import (
 	"cmp"
 
 	"ringlog/admin/accessname"
+	"ringlog/extension/gateway"
 	"ringlog/meta"
 )
 
 func setUserCommand(r *request) commandLine {
-	return cli("user", "create", "--password-stdin").option("--mechanism", r.text("mechanism")).operands(r.form.Get("user")) + " < password.txt"
+	return cli("user", "create", "--password-stdin").option("--mechanism", r.text("mechanism")).
+		when(r.flag("planned_rotation"), "--planned-rotation").operands(r.form.Get("user")) + " < password.txt"
 }
 
 func (c *Console) setUser(r *request) (*outcome, error) {
@@ -25,7 +27,8 @@ func (c *Console) setUser(r *request) (*outcome, error) {
 	if err := accessname.CheckUser(r.form.Get("user")); err != nil && !r.flag("existing") {
 		return nil, invalid("%v", err)
 	}
-	return &outcome{next: link("users")}, c.operator(r).SetPassword(r.ctx, r.form.Get("user"), cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password))
+	options := gateway.PasswordOptions{PlannedRotation: r.flag("planned_rotation"), MustExist: r.flag("existing")}
+	return &outcome{next: link("users")}, c.operator(r).SetPassword(r.ctx, r.form.Get("user"), cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password), options)
 }
 
 func deleteUserCommand(r *request) commandLine {

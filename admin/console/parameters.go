@@ -88,7 +88,7 @@ var parametersByPage = map[string]pageParameters{
 	"broker-config":       {load: filtered.Texts("broker")},
 	"create-acl":          {change: aclParameters.Texts("preset", "topic", "group", "transactional_id")},
 	"delete-acl":          {change: aclParameters},
-	"set-user":            {change: params.Texts("user", "mechanism", "password", "repeat").Switches("existing")},
+	"set-user":            {change: params.Texts("user", "mechanism", "password", "repeat").Switches("existing", "planned_rotation")},
 	"delete-user":         {change: params.Texts("user", "confirm").Switches("accept_lockout")},
 	"set-quota":           {change: quotaParameters.Texts("value").Switches("existing")},
 	"delete-quota":        {change: quotaParameters.Switches("existing"), form: params.Texts("value")},

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/accessname"
 	"ringlog/frontend/security"
 	"ringlog/internal/base/textfile"
 )
@@ -33,9 +32,14 @@ func newUser(app *application) *cobra.Command {
 
 func newUserCreate(app *application) *cobra.Command {
 	command := &cobra.Command{Use: "create NAME", Short: "Create a user or change its password", Args: exactly("NAME"),
-		Example: "  ringlog user create alice --password-stdin < password.txt"}
+		Long: `Create a user, or change its password for all its mechanisms.
+
+A password that differs from the old one closes the user's connections and revokes its delegation tokens, because the old one may have leaked. With --planned-rotation, both stay.`,
+		Example: `  ringlog user create alice --password-stdin < password.txt
+  ringlog user create alice --password-stdin --planned-rotation < password.txt`}
 	fromInput := command.Flags().Bool("password-stdin", false, "read the password from standard input (required)")
 	name := command.Flags().String("mechanism", "SCRAM-SHA-256", "`mechanism`: SCRAM-SHA-256 or SCRAM-SHA-512")
+	planned := command.Flags().Bool("planned-rotation", false, "keep the connections and delegation tokens of the old password")
 	return app.withClient(command, func(ctx context.Context, client *kgo.Client, users []string) error {
 		mechanism := map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.ScramSha256, "SCRAM-SHA-512": kadm.ScramSha512}[strings.ToUpper(*name)]
 		if mechanism == 0 {
@@ -48,13 +52,15 @@ func newUserCreate(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		err = app.whereLoggedIn(client, func(client *kgo.Client) error {
-			return setPassword(ctx, kadm.NewClient(client), users[0], password, mechanism)
+		var report passwordReport
+		err = app.whereLoggedIn(client, func(client *kgo.Client) (err error) {
+			report, err = setPassword(ctx, client, users[0], password, mechanism, *planned)
+			return err
 		})
 		if err != nil {
 			return err
 		}
-		return app.print(userReport{users[0], mechanism.String()}, func() { fmt.Fprintf(app.output, "Set the %s password of user %q\n", mechanism, users[0]) })
+		return app.print(report, func() { app.printPasswordChange(report) })
 	})
 }
 
@@ -71,33 +77,6 @@ func readPassword(input io.Reader) (string, error) {
 		return "", usageErrorf("%w", err)
 	}
 	return password, nil
-}
-
-// setPassword also replaces the user's credentials for other mechanisms, or the old password would stay valid.
-func setPassword(ctx context.Context, admin *kadm.Client, user, password string, mechanism kadm.ScramMechanism) error {
-	existing, err := admin.DescribeUserSCRAMs(ctx, user)
-	if err != nil {
-		return err
-	}
-	if err := accessname.CheckUser(user); err != nil && len(existing[user].CredInfos) == 0 {
-		return usageErrorf("%w", err)
-	}
-	iterations := map[kadm.ScramMechanism]int32{mechanism: scramIterations}
-	for _, info := range existing[user].CredInfos {
-		iterations[info.Mechanism] = info.Iterations
-	}
-	var upserts []kadm.UpsertSCRAM
-	for m, count := range iterations {
-		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: count, Password: password})
-	}
-	results, err := admin.AlterUserSCRAMs(ctx, nil, upserts)
-	if err = cmp.Or(err, results.Error()); err != nil {
-		return err
-	}
-	if err := changeOtherCredentials(ctx, admin, user, password, iterations); err != nil {
-		return fmt.Errorf("the change was made, but is not confirmed for %w", err)
-	}
-	return nil
 }
 
 // changeOtherCredentials covers those that a description omits, since it may have come from a broker that is behind.

@@ -35,22 +35,8 @@ func (o *Operator) alterAccess(ctx context.Context, op meta.Operation, acceptLoc
 		if err := o.session.mutations().AlterAccess(ctx, command); err != nil {
 			return err
 		}
-		return checkNoCredentialMissed(o.g.Broker.Image().Access(), command.Credentials)
+		return o.session.mutations().CheckNoCredentialMissed(command.Credentials)
 	})
-}
-
-// checkNoCredentialMissed runs after a change of one user. The metadata that it was planned from may have lacked a
-// credential, whose password would still be valid.
-func checkNoCredentialMissed(access *meta.Access, changed []meta.Credential) error {
-	if len(changed) == 0 {
-		return nil
-	}
-	for _, stored := range access.Credentials {
-		if stored.User == changed[0].User && !slices.ContainsFunc(changed, func(c meta.Credential) bool { return c.Mechanism == stored.Mechanism }) {
-			return fail(extension.ErrUnavailable, "user %.256q has just received another credential, which is still valid; repeat the change", stored.User)
-		}
-	}
-	return nil
 }
 
 // CreateACLs creates all the bindings, or none.
@@ -75,13 +61,24 @@ func (o *Operator) DeleteACL(ctx context.Context, acl meta.ACL, acceptLockout bo
 	})
 }
 
+// PasswordOptions are the fields of topicadmin.PasswordChange that a user chooses.
+type PasswordOptions struct{ PlannedRotation, MustExist bool }
+
 // SetPassword creates a SCRAM user, or changes its password for all its mechanisms.
-func (o *Operator) SetPassword(ctx context.Context, user, mechanism string, password meta.Secret) error {
-	return o.alterAccess(ctx, meta.OpAlter, false, func(access *meta.Access) (command meta.AlterAccess, err error) {
-		if command.Credentials, err = security.PasswordCredentials(access, user, mechanism, password); err != nil {
-			err = fail(extension.ErrInvalid, "%v", err)
+func (o *Operator) SetPassword(ctx context.Context, user, mechanism string, password meta.Secret, options PasswordOptions) error {
+	return o.do(ctx, func(ctx context.Context) error {
+		if err := o.authorize(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName); err != nil {
+			return err
 		}
-		return command, err
+		credentials, err := security.PasswordCredentials(o.g.Broker.Image().Access(), user, mechanism, password)
+		if err != nil {
+			return fail(extension.ErrInvalid, "%v", err)
+		}
+		_, err = o.session.mutations().SetPassword(ctx, topicadmin.PasswordChange{
+			Credentials: credentials, PlannedRotation: options.PlannedRotation, MustExist: options.MustExist,
+			IsCurrent: func(stored meta.Credential) bool { return security.HasPassword(stored, string(password)) },
+		})
+		return err
 	})
 }
 

@@ -15,7 +15,7 @@ func TestReadOnlyPortRejectsAccessChanges(t *testing.T) {
 	g, _ := startGateway(t)
 	o, ctx := anonymousOperator(t, g, true), t.Context()
 	for i, err := range []error{
-		o.CreateACLs(ctx, nil, true), o.DeleteACL(ctx, meta.ACL{}, true), o.SetPassword(ctx, "u", "SCRAM-SHA-256", "p"), o.DeleteUser(ctx, "u", true),
+		o.CreateACLs(ctx, nil, true), o.DeleteACL(ctx, meta.ACL{}, true), o.SetPassword(ctx, "u", "SCRAM-SHA-256", "p", PasswordOptions{}), o.DeleteUser(ctx, "u", true),
 		o.AlterQuota(ctx, nil, QuotaChange{}), o.ConfigureBroker(ctx, meta.EveryBroker, SettingChange{}), o.DeleteGroup(ctx, "g"),
 	} {
 		if !errors.Is(err, extension.ErrDenied) {
@@ -53,7 +53,7 @@ func TestUserChangeReportsACredentialThatItMissed(t *testing.T) {
 	o, ctx := anonymousOperator(t, g, false), t.Context()
 	err := o.alterAccess(ctx, meta.OpAlter, false, func(*meta.Access) (meta.AlterAccess, error) {
 		deletion := meta.AlterAccess{Credentials: []meta.Credential{{User: "u", Mechanism: 1}}}
-		return deletion, o.SetPassword(ctx, "u", "SCRAM-SHA-512", "p")
+		return deletion, o.SetPassword(ctx, "u", "SCRAM-SHA-512", "p", PasswordOptions{})
 	})
 	if !errors.Is(err, extension.ErrUnavailable) {
 		t.Errorf("a deletion that left a credential: %v", err)

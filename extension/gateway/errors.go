@@ -32,7 +32,7 @@ var codes = []struct {
 }{
 	{extension.ErrUnauthenticated, []error{security.ErrAuthentication, security.ErrUnauthenticated}},
 	{extension.ErrDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrClusterDenied, security.ErrReadOnly}},
-	{extension.ErrNotFound, []error{broker.ErrUnknownTopic, meta.ErrUnknownTopic}},
+	{extension.ErrNotFound, []error{broker.ErrUnknownTopic, meta.ErrUnknownTopic, topicadmin.ErrUnknownUser}},
 	{extension.ErrThrottled, []error{security.ErrQuota}},
 	{extension.ErrStorage, []error{broker.ErrLogOffline, broker.ErrNoSpace, broker.ErrStorage, broker.ErrUnreadable, broker.ErrCorruptLog, record.ErrCorrupt}},
 	{extension.ErrUnavailable, []error{
@@ -40,7 +40,7 @@ var codes = []struct {
 		broker.ErrUnknownTopicID, broker.ErrUnknownPartition, group.ErrUnknownTopic, broker.ErrOffsetNotAvailable,
 		broker.ErrNotEnoughReplicas, broker.ErrNotEnoughReplicasAfterAppend, broker.ErrReplicationTimedOut, broker.ErrAwaitingPredecessor,
 		broker.ErrNotCoordinator, broker.ErrCoordinatorLoading, broker.ErrCoordinatorUnavailable, broker.ErrControlPlane, broker.ErrNoProducerIDs,
-		context.DeadlineExceeded, context.Canceled,
+		topicadmin.ErrMissedCredential, context.DeadlineExceeded, context.Canceled,
 	}},
 	{codeFinal, []error{broker.ErrOutOfOrderSequence, broker.ErrDuplicateSequence, broker.ErrInvalidProducerEpoch, group.ErrOffsetsFull}},
 	{extension.ErrTooLarge, []error{broker.ErrBatchTooLarge, buffer.ErrTooLarge, record.ErrDecompressedTooLarge, record.ErrRewriteTooLarge, group.ErrCommitTooLarge}},

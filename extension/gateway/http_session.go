@@ -58,7 +58,7 @@ func (s httpSession) Login(ctx context.Context, c extension.Credentials) error {
 	return err
 }
 
-// evictable lets request memory or the deletion of a user close an HTTP connection.
+// evictable lets request memory or a revoked login close an HTTP connection.
 type evictable struct{ socket *httpConn }
 
 func (e evictable) Close(error) { _ = e.socket.Close() }

@@ -44,6 +44,7 @@ func describeUserSCRAMCredentials(_ context.Context, c *call, request *kmsg.Desc
 		}
 		response.Results = append(response.Results, result)
 	}
+	describeSalts(access, request, &response.UnknownTags)
 }
 
 // cliClientID is the client id of the ringlog command, which changes all of a user's mechanisms in one request.
@@ -107,6 +108,10 @@ func alterUserSCRAMCredentials(ctx context.Context, c *call, request *kmsg.Alter
 		if change.err == nil {
 			command.Credentials = append(command.Credentials, change.credentials...)
 		}
+	}
+	if body, isPasswordChange := passwordTag(&request.UnknownTags); isPasswordChange {
+		response.Results = c.userResults(changes, c.changePassword(ctx, body, command.Credentials, &response.UnknownTags))
+		return
 	}
 	response.Results = c.userResults(changes, c.mutations(0).AlterAccess(ctx, command))
 }

@@ -41,6 +41,8 @@ var releasedTags = []releasedTag{
 	{adminwire.ResumeExpiryTag, 0x52c0, kmsg.UpdateFeatures, "Alter on Cluster", "cluster expiry resume"},
 	{adminwire.OnlyHangingTag, 0x5380, kmsg.WriteTxnMarkers, "Alter on Cluster", ""},
 	{adminwire.GapTag, 0x5370, kmsg.DeleteRecords, "Delete on Topic", "topic accept-gap"},
+	{adminwire.PasswordTag, 0x53e0, kmsg.DescribeUserSCRAMCredentials, "Describe on Cluster", ""},
+	{adminwire.PasswordTag, 0x53e0, kmsg.AlterUserSCRAMCredentials, "Alter on Cluster", ""},
 	{adminwire.SalvageTag, 0x5360, kmsg.DeleteRecords, "by operation", "salvage"},
 	{adminwire.SalvageTag, 0x5360, kmsg.DescribeProducers, "by operation", "salvage"},
 	{adminwire.SalvageBatchesTag, 0x5361, kmsg.DescribeProducers, "by operation", ""},

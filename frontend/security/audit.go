@@ -174,3 +174,8 @@ func (s *Session) AuditLogLevel(node int32, level slog.Level) {
 	s.audit(eventChanged, fmt.Sprintf("set the log level of node %d to %s", node, level))
 	s.auditQueue().Flush(auditWait)
 }
+
+// AuditRevokedToken records that a change of a password has revoked a token. It may block.
+func (s *Session) AuditRevokedToken(t *meta.Token) {
+	s.auditTokenChange(fmt.Sprintf("revoke delegation token %s of %s", t.ID, t.Owner))
+}

@@ -41,11 +41,7 @@ func (s Settings) hasBootstrapPassword(access *meta.Access, c meta.Credential) b
 		return true
 	}
 	user, password := s.bootstrapLogin()
-	if user != c.User {
-		return false
-	}
-	configured, err := withPassword(c, password)
-	return err == nil && configured.StoredKey == c.StoredKey
+	return user == c.User && HasPassword(c, password)
 }
 
 // bootstrapLogin ignores quotes around the whole value, which an environment file passes on.

@@ -31,8 +31,7 @@ var errLoginEnded = errors.New("the login has expired, or its password was chang
 
 // CheckLogin fails once the caller's credentials are no longer valid. It is for work that outlasts its request.
 func (c *Caller) CheckLogin() error {
-	user := c.session.who().stored.user
-	if c.session.checkIdentity(false) != nil || user != "" && passwordVersionOf(c.access, user) != passwordVersionOf(c.session.access(), user) {
+	if c.session.checkIdentity(false) != nil || c.session.lostPassword(c.session.who()) {
 		return errLoginEnded
 	}
 	return nil

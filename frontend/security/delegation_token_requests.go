@@ -53,10 +53,9 @@ func (s *Session) tokenIssuer() (*tokenIssuer, error) {
 	return issuer, nil
 }
 
-// lostPassword reports whether the stored credential of a login was changed or deleted. A token would outlast that.
+// lostPassword is identity.outdated with the current users. It reads no metadata for any other login.
 func (s *Session) lostPassword(id *identity) bool {
-	c, exists := s.access().Credential(id.stored.user, id.stored.mechanism)
-	return id.stored.user != "" && (!exists || c.StoredKey != id.verifier)
+	return id.stored.user != "" && id.outdated(s.access())
 }
 
 // closeOutdatedLogin makes the client log in again, which succeeds if only the salt or the ticket has changed.

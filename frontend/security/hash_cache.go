@@ -59,8 +59,7 @@ func (p *passwordCheck) matches(verifier meta.Credential) bool {
 		return cached.matches
 	}
 
-	derived, err := withPassword(verifier, p.password)
-	result.matches = err == nil && hmac.Equal([]byte(derived.StoredKey), []byte(verifier.StoredKey))
+	result.matches = HasPassword(verifier, p.password)
 	if p.computed == nil {
 		p.computed = map[meta.Credential]hashResult{}
 	}

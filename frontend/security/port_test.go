@@ -47,7 +47,7 @@ func (p *testPort) alter(command meta.AlterAccess) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	p.authority.ObserveMetadata(p.image, image)
+	p.authority.ObserveMetadata(p.image, image, command)
 	p.image = image
 }
 

@@ -9,16 +9,17 @@ import (
 	"ringlog/meta"
 )
 
-// Deleting a stored credential revokes the logins that have matched it.
+// The logins that have matched a stored credential are revoked when it is deleted, or replaced by a command that asks for
+// that (meta.AlterAccess.EndingLogins).
 //
 // All logins with one credential share a context, which ObserveMetadata cancels. From then on their requests fail, and a
-// RevocationWatch closes each of their connections, whether it is idle or waits for records. A new password keeps the
+// RevocationWatch closes each of their connections, whether it is idle or waits for records. Any other new password keeps the
 // context. A user that is deleted and created again gets a new one, so ObserveMetadata must see each command separately.
 
-// revocationGrace lets a user who deletes itself receive the response.
+// revocationGrace lets a user who deletes itself or changes its own password receive the response.
 const revocationGrace = time.Second
 
-var errUserDeleted = errors.New("the user or its credential was deleted")
+var errRevoked = errors.New("the user was deleted or has a new password")
 
 // revocations has at most one entry for each stored credential.
 type revocations struct {
@@ -34,13 +35,12 @@ type revocation struct {
 	cancel context.CancelFunc
 }
 
-// ObserveMetadata revokes the logins whose credential a command or a snapshot has deleted. It does not block.
-func (a *Authority) ObserveMetadata(before, after *meta.Image) {
+// ObserveMetadata revokes the logins that a command ends, or a snapshot if command is nil. It does not block.
+func (a *Authority) ObserveMetadata(before, after *meta.Image, command meta.Command) {
 	if before.Access() == after.Access() {
 		return
 	}
-	// A snapshot does not show whether a user got a new password, or was deleted and created again.
-	skipsCommands := after.Index > before.Index+1
+	altered, _ := command.(meta.AlterAccess)
 	r := &a.revocations
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,40 +48,58 @@ func (a *Authority) ObserveMetadata(before, after *meta.Image) {
 	for c, entry := range r.entries {
 		old, _ := before.Access().Credential(c.user, c.mechanism)
 		current, exists := after.Access().Credential(c.user, c.mechanism)
-		if !exists || skipsCommands && current != old {
+		// A snapshot does not show how a user got a new password.
+		if !exists || current != old && (command == nil || altered.EndsLogins(c.user, c.mechanism)) {
 			entry.cancel()
 			delete(r.entries, c)
 		}
 	}
 }
 
-// untilDeleted returns a context that ends when the credential is deleted, or has ended if there is no such credential.
-func (a *Authority) untilDeleted(c storedCredential) context.Context {
-	image, r := a.Image(), &a.revocations
+// loginVerifier returns what a login must match, and a context that ends when that login is revoked. Both are from the same
+// metadata, so that an old password cannot get the context of its successor. Without such a credential, it returns a
+// decoy and a context that has ended.
+func (a *Authority) loginVerifier(c storedCredential) (meta.Credential, context.Context) {
+	access, ctx := a.revocations.join(c, a.Image())
+	return credential(access, c.user, c.mechanism), ctx
+}
+
+// join returns the newest users, and the context of their credential c.
+func (r *revocations) join(c storedCredential, image *meta.Image) (*meta.Access, context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if entry, found := r.entries[c]; found {
-		return entry.ctx
-	}
 	access := image.Access()
 	if r.index > image.Index {
 		access = r.access
 	}
+	if entry, found := r.entries[c]; found {
+		return access, entry.ctx
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	if _, exists := access.Credential(c.user, c.mechanism); !exists {
 		cancel()
-		return ctx
+		return access, ctx
 	}
 	if r.entries == nil {
 		r.entries = map[storedCredential]revocation{}
 	}
 	r.entries[c] = revocation{ctx, cancel}
-	return ctx
+	return access, ctx
 }
 
-func (id *identity) revoked() bool { return id.untilDeleted != nil && id.untilDeleted.Err() != nil }
+// outdated reports whether the stored credential of a login was replaced or deleted in any way. That is stricter than
+// revoked, and is for what would outlast a connection: console sessions, their operations, and new delegation tokens.
+func (id *identity) outdated(access *meta.Access) bool {
+	if id.stored.user == "" {
+		return false
+	}
+	c, exists := access.Credential(id.stored.user, id.stored.mechanism)
+	return id.revoked() || !exists || c.StoredKey != id.verifier
+}
 
-// RevocationWatch closes a connection whose user is deleted. The zero value watches nothing. It is safe for concurrent use.
+func (id *identity) revoked() bool { return id.untilRevoked != nil && id.untilRevoked.Err() != nil }
+
+// RevocationWatch closes a connection whose login is revoked. The zero value watches nothing. It is safe for concurrent use.
 type RevocationWatch struct {
 	mu      sync.Mutex
 	cancel  func() // of the login that is watched, or nil
@@ -93,15 +111,15 @@ func (w *RevocationWatch) Follow(s *Session, closeConn func(reason error)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.forget()
-	untilDeleted := s.who().untilDeleted
-	if w.stopped || untilDeleted == nil {
+	untilRevoked := s.who().untilRevoked
+	if w.stopped || untilRevoked == nil {
 		return
 	}
 	canceled := make(chan struct{})
-	unregister := context.AfterFunc(untilDeleted, func() {
+	unregister := context.AfterFunc(untilRevoked, func() {
 		select {
 		case <-time.After(revocationGrace):
-			closeConn(errUserDeleted)
+			closeConn(errRevoked)
 		case <-canceled:
 		}
 	})

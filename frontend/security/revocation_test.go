@@ -11,6 +11,14 @@ import (
 	"ringlog/meta"
 )
 
+func (p *issuingPort) replaceLeakedPassword() {
+	credentials, err := PasswordCredentials(p.image.Access(), "alice", "SCRAM-SHA-256", "new")
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.alter(meta.AlterAccess{Credentials: credentials}.EndingLogins())
+}
+
 func TestDeletionRevokesLogins(t *testing.T) {
 	remove := func(p *issuingPort, user string, mechanism int8) {
 		p.alter(meta.AlterAccess{Credentials: []meta.Credential{{User: user, Mechanism: mechanism}}})
@@ -27,10 +35,14 @@ func TestDeletionRevokesLogins(t *testing.T) {
 		"own mechanism deleted": {func(p *issuingPort) {
 			p.alter(meta.AlterAccess{Credentials: []meta.Credential{{User: "alice", Mechanism: scramSHA256}, verifierFor(t, scramSHA512, secret)}})
 		}, true},
+		"leaked password replaced": {(*issuingPort).replaceLeakedPassword, true},
+		"same credential stored again": {func(p *issuingPort) {
+			p.alter(meta.AlterAccess{Credentials: p.image.Access().Credentials}.EndingLogins())
+		}, false},
 		"changed in a snapshot": {func(p *issuingPort) {
 			before := p.image
 			p.addUser("alice", "pepper", iterationsMin)
-			p.authority.ObserveMetadata(before, p.image.WithIndex(before.Index+2))
+			p.authority.ObserveMetadata(before, p.image.WithIndex(before.Index+2), nil)
 		}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -75,6 +87,20 @@ func TestLoginThatOverlapsADeletionFails(t *testing.T) {
 	}
 	p.image = outdated // the broker gets an image after it was observed
 	p.expectLogin(scram.Auth{User: "alice", Pass: secret}, "")
+}
+
+// The broker gets an image after it was observed. A login in between must not get the context of the new password.
+func TestReplacedPasswordFailsBeforeTheBrokerHasTheImage(t *testing.T) {
+	p := openIssuingPort(t)
+	p.mechanisms = append(p.mechanisms, mechanismPlain)
+	outdated := p.image
+	p.replaceLeakedPassword()
+	p.image = outdated
+	p.expectLogin(scram.Auth{User: "alice", Pass: secret}, "")
+	plain, _ := p.connect()
+	if _, err := p.login(plain, mechanismPlain, "\x00alice\x00"+secret); err == nil {
+		t.Error("PLAIN accepts the old password")
+	}
 }
 
 func TestIdleTokenConnectionEnds(t *testing.T) {

@@ -44,14 +44,14 @@ type step struct {
 	token       *meta.Token
 
 	ticketExpires time.Time
-	untilDeleted  context.Context
+	untilRevoked  context.Context
 }
 
 // identity returns who has logged in. REQUIRES: the exchange has succeeded.
 func (result step) identity() *identity {
 	id := &identity{
 		principal: userPrefix + result.user, expires: result.expires, stored: result.stored, verifier: result.verifier,
-		ticketExpires: result.ticketExpires, untilDeleted: result.untilDeleted,
+		ticketExpires: result.ticketExpires, untilRevoked: result.untilRevoked,
 	}
 	id.setToken(result.token)
 	return id
@@ -130,7 +130,7 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
 	id := result.identity()
 	if id.revoked() { // during the exchange
-		return 0, errUserDeleted
+		return 0, errRevoked
 	}
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate

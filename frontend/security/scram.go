@@ -70,12 +70,32 @@ func CheckCredentialName(user string, mechanism int8) error {
 // hashing keeps password checks from occupying every CPU.
 var hashing = make(chan struct{}, max(runtime.NumCPU()/2, 1))
 
-// withPassword returns c with the keys of a password.
-func withPassword(c meta.Credential, password string) (meta.Credential, error) {
+// SaltPassword returns SCRAM's SaltedPassword.
+func SaltPassword(mechanism int8, iterations int32, salt []byte, password string) ([]byte, error) {
+	m, known := scramMechanisms[mechanism]
+	if !known {
+		return nil, ErrMechanism
+	}
 	limits.PasswordHashing.Acquire(hashing)
 	defer func() { <-hashing }()
-	hash := scramMechanisms[c.Mechanism].hash
-	salted, err := pbkdf2.Key(hash, password, []byte(c.Salt), int(c.Iterations), hash().Size())
+	return pbkdf2.Key(m.hash, password, salt, int(iterations), m.hash().Size())
+}
+
+// HasSaltedPassword reports whether a password, salted as the stored credential is, is the one of that credential.
+func HasSaltedPassword(stored meta.Credential, salted []byte) bool {
+	derived, err := NewCredential(stored.User, stored.Mechanism, stored.Iterations, []byte(stored.Salt), salted)
+	return err == nil && hmac.Equal([]byte(derived.StoredKey), []byte(stored.StoredKey))
+}
+
+// HasPassword reports whether a password is the one of a stored credential.
+func HasPassword(stored meta.Credential, password string) bool {
+	salted, err := SaltPassword(stored.Mechanism, stored.Iterations, []byte(stored.Salt), password)
+	return err == nil && HasSaltedPassword(stored, salted)
+}
+
+// withPassword returns c with the keys of a password.
+func withPassword(c meta.Credential, password string) (meta.Credential, error) {
+	salted, err := SaltPassword(c.Mechanism, c.Iterations, []byte(c.Salt), password)
 	if err != nil {
 		return meta.Credential{}, err
 	}
@@ -108,12 +128,12 @@ func (s *Session) checkPassword(user, password string) (step, error) {
 	}
 	check := s.listener.authority.hashes.begin(password)
 	for _, mechanism := range []int8{scramSHA256, scramSHA512} {
-		want := credential(s.access(), user, mechanism)
+		want, untilRevoked := s.listener.authority.loginVerifier(storedCredential{user, mechanism})
 		if !check.matches(want) {
 			continue
 		}
 		if result.stored = (storedCredential{user, mechanism}); !s.listener.authority.isWithdrawn(result.stored) {
-			result.verifier, result.untilDeleted = want.StoredKey, s.listener.authority.untilDeleted(result.stored)
+			result.verifier, result.untilRevoked = want.StoredKey, untilRevoked
 			check.remember()
 			return result, nil
 		}
@@ -149,20 +169,19 @@ func scramConversation(mechanism int8, find func(name string) meta.Credential) f
 
 func (s *Session) scramWithPassword(mechanism int8) exchange {
 	var used meta.Credential
-	var untilDeleted context.Context
+	var untilRevoked context.Context
 	next := scramConversation(mechanism, func(user string) meta.Credential {
-		untilDeleted = s.listener.authority.untilDeleted(storedCredential{user, mechanism})
-		used = credential(s.access(), user, mechanism)
+		used, untilRevoked = s.listener.authority.loginVerifier(storedCredential{user, mechanism})
 		return used
 	})
 	return func(_ context.Context, message string) (step, error) {
 		result, err := next(message)
-		result.verifier, result.untilDeleted = used.StoredKey, untilDeleted
+		result.verifier, result.untilRevoked = used.StoredKey, untilRevoked
 		if result.stored = (storedCredential{result.user, mechanism}); err == nil && result.done && s.listener.authority.isWithdrawn(result.stored) {
 			err = errWithdrawn
 		}
 		// The proof matches the verifier of the first message, and a client that is logged in can delay it for any time.
-		if err == nil && result.done && untilDeleted.Err() == nil && credential(s.access(), result.user, mechanism).StoredKey != used.StoredKey {
+		if err == nil && result.done && untilRevoked.Err() == nil && credential(s.access(), result.user, mechanism).StoredKey != used.StoredKey {
 			err = errPasswordReplaced
 		}
 		return result, err

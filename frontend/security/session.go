@@ -106,7 +106,7 @@ type identity struct {
 
 	ticketExpires time.Time // of a Kerberos login, for token requests
 
-	untilDeleted context.Context // ends with stored; nil after any other login
+	untilRevoked context.Context // see revocations; nil after any other login
 }
 
 func (id *identity) is(principal string) bool {
@@ -216,7 +216,7 @@ func (s *Session) checkIdentity(handshake bool) error {
 	case s.failed.Load(), id != nil && s.listener.authority.isWithdrawn(id.stored):
 		return ErrAuthentication
 	case id != nil && id.revoked():
-		return fmt.Errorf("%w: %w", ErrAuthentication, errUserDeleted)
+		return fmt.Errorf("%w: %w", ErrAuthentication, errRevoked)
 	case id != nil && s.closeIfUnconfirmed(id):
 		return errTokenUnconfirmed
 	case id != nil && !handshake && s.listener.authority.lostToken(id):

@@ -215,8 +215,7 @@ func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 	if !w.needsLogin() {
 		return caller, s.identify(nil)
 	}
-	caller.access = s.access()
-	if id := w.logins.find(w.cookieValue(r), caller.access, r.Header.Get(pollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
+	if id := w.logins.find(w.cookieValue(r), s.access(), r.Header.Get(pollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
 		s.identity.Store(id)
 		caller.hasSession = true
 		return caller, nil
@@ -276,16 +275,12 @@ func (w *Web) Login(rw http.ResponseWriter, r *http.Request, with Credentials) e
 		return err
 	}
 	s := w.options.Port.sessionFrom(r.RemoteAddr)
-	var password *passwordVersion
-	if with.Token == "" { // read before the check, so that a concurrent change ends the session
-		password = new(passwordVersionOf(s.access(), with.User))
-	}
 	if err := w.verify(r.Context(), s, with); err != nil {
 		return err
 	}
 	w.logins.end(w.cookieValue(r))
 	cookie := w.cookie(r)
-	cookie.Value = w.logins.start(s.who(), password, time.Now())
+	cookie.Value = w.logins.start(s.who(), time.Now())
 	http.SetCookie(rw, cookie)
 	s.audit(eventAccessed, "login")
 	return nil

@@ -24,7 +24,6 @@ type Caller struct {
 	web        *Web
 	session    *Session
 	hasSession bool
-	access     *meta.Access // as it was before authentication; nil on a port without login
 }
 
 type callerKey struct{}

@@ -19,28 +19,14 @@ const (
 	loginsPerUserMax = 32
 )
 
-// passwordVersion changes when a user's stored credentials change or are deleted.
-type passwordVersion struct {
-	user           string
-	sha256, sha512 meta.Secret
-}
-
-func passwordVersionOf(access *meta.Access, user string) passwordVersion {
-	short, _ := access.Credential(user, scramSHA256)
-	long, _ := access.Credential(user, scramSHA512)
-	return passwordVersion{user, short.StoredKey, long.StoredKey}
-}
-
 type login struct {
 	identity      *identity
-	password      *passwordVersion // nil after a login by token
 	started, used time.Time
 }
 
 func (l *login) valid(access *meta.Access, now time.Time) bool {
 	expired := !l.identity.expires.IsZero() && !now.Before(l.identity.expires)
-	return !expired && now.Sub(l.used) < loginIdleMax && now.Sub(l.started) < loginLifetimeMax &&
-		(l.password == nil || *l.password == passwordVersionOf(access, l.password.user))
+	return !expired && now.Sub(l.used) < loginIdleMax && now.Sub(l.started) < loginLifetimeMax && !l.identity.outdated(access)
 }
 
 // loginKey is the hash of a cookie, so neither the time of a lookup nor a heap dump reveals one.
@@ -55,7 +41,7 @@ type logins struct {
 }
 
 // start returns the cookie of a new session. At a limit, it ends the least recently used one.
-func (ls *logins) start(id *identity, password *passwordVersion, now time.Time) (cookie string) {
+func (ls *logins) start(id *identity, now time.Time) (cookie string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if ls.byKey == nil {
@@ -64,7 +50,7 @@ func (ls *logins) start(id *identity, password *passwordVersion, now time.Time) 
 	ls.makeRoom(loginsPerUserMax, func(l *login) bool { return l.identity.principal == id.principal })
 	ls.makeRoom(loginsMax, func(*login) bool { return true })
 	cookie = rand.Text()
-	ls.byKey[loginKeyOf(cookie)] = &login{identity: id, password: password, started: now, used: now}
+	ls.byKey[loginKeyOf(cookie)] = &login{identity: id, started: now, used: now}
 	return cookie
 }
 

@@ -202,7 +202,7 @@ func TestSessionsAreBounded(t *testing.T) {
 	now := time.Now()
 	start := func(user string) string {
 		now = now.Add(time.Millisecond)
-		return all.start(&identity{principal: user}, nil, now)
+		return all.start(&identity{principal: user}, now)
 	}
 	bob := start("bob")
 	for range loginsMax {

@@ -68,6 +68,10 @@ const SalvageTag = 0x5360
 // SalvageBatchesTag follows SalvageTag in the response to SalvageRead, with whole record batches.
 const SalvageBatchesTag = SalvageTag + 1
 
+// PasswordTag is empty in a DescribeUserSCRAMCredentials request for one user, whose response then has a JSON array of
+// StoredSalt. In AlterUserSCRAMCredentials it holds a JSON PasswordChange, and in the response a PasswordChangeResult.
+const PasswordTag = 0x53e0
+
 // TagUse describes a tag in one Kafka request or its response.
 type TagUse struct {
 	Tag uint32
@@ -99,6 +103,8 @@ var Tags = []TagUse{
 	{ResumeExpiryTag, "UpdateFeatures", "Alter on Cluster", "cluster expiry resume"},
 	{OnlyHangingTag, "WriteTxnMarkers", "Alter on Cluster", ""},
 	{GapTag, "DeleteRecords", "Delete on Topic", "topic accept-gap"},
+	{PasswordTag, "DescribeUserSCRAMCredentials", "Describe on Cluster", ""},
+	{PasswordTag, "AlterUserSCRAMCredentials", "Alter on Cluster", ""},
 	// frontend/kafka/salvage.go lists the permission of each SalvageOp.
 	{SalvageTag, "DeleteRecords", "by operation", "salvage"},
 	{SalvageTag, "DescribeProducers", "by operation", "salvage"},

@@ -44,8 +44,8 @@ type Storage interface {
 type Node struct {
 	// Raft is exposed for status and delivery reports.
 	Raft *raft.RawNode
-	// Observe, if set, is called for each command that is applied and each snapshot that is installed.
-	Observe func(before, after *meta.Image)
+	// Observe, if set, is called for each command that is applied and each snapshot that is installed, then with a nil command.
+	Observe func(before, after *meta.Image, command meta.Command)
 
 	storage     Storage
 	image       *meta.Image
@@ -218,7 +218,7 @@ func (n *Node) Advance() (messages []*raftpb.Message, outcomes []Outcome, err er
 		if err != nil {
 			return nil, nil, fmt.Errorf("snapshot from the leader: %w", err)
 		}
-		n.observe(n.image, installed)
+		n.observe(n.image, installed, nil)
 		at := ready.Snapshot.GetMetadata()
 		n.image, n.conf, n.appliedTerm = installed.WithController(n.image.ControllerID), at.GetConfState(), at.GetTerm()
 		outcomes = n.fail(outcomes, n.appliedTerm+1, ErrUnknownOutcome)
@@ -250,7 +250,7 @@ func (n *Node) apply(outcomes []Outcome, entry *raftpb.Entry) ([]Outcome, error)
 	}
 	before, outcome := n.image, Outcome{Sequence: e.Sequence}
 	n.image, _, outcome.Result, outcome.Err = meta.Apply(before, entry.GetIndex(), e.Command)
-	n.observe(before, n.image)
+	n.observe(before, n.image, e.Command)
 	if entry.GetType() == raftpb.EntryType_EntryConfChange {
 		n.reconfigure(before)
 	}
@@ -261,9 +261,9 @@ func (n *Node) apply(outcomes []Outcome, entry *raftpb.Entry) ([]Outcome, error)
 	return outcomes, nil
 }
 
-func (n *Node) observe(before, after *meta.Image) {
+func (n *Node) observe(before, after *meta.Image, command meta.Command) {
 	if n.Observe != nil {
-		n.Observe(before, after)
+		n.Observe(before, after, command)
 	}
 }
 

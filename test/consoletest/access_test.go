@@ -2,6 +2,7 @@ package consoletest
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -13,7 +14,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ringlog/internal/auth/clientauth"
+	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -301,6 +306,47 @@ func TestAccessChangesReachOtherBrokers(t *testing.T) {
 		text, _ := body(http.PostForm(address, url.Values{"broker": {"2"}, "name": {"ssl.key.password"}, "value": {testPassword}}))
 		if !strings.Contains(string(text), "ssl.key.password") || strings.Contains(string(text), testPassword) {
 			t.Errorf("%s: %s", address, text)
+		}
+	}
+}
+
+// openChangePassword creates a user, and fills in the form that changes its password.
+func (a accessRig) openChangePassword(user string) {
+	a.s.shell("echo leaked | ringlog user create --password-stdin " + user)
+	a.open(a.s.ui("users"))
+	a.follow("Change password", user)
+	a.fill("password", testPassword, "repeat", testPassword)
+}
+
+func TestChangePassword(t *testing.T) {
+	t.Parallel()
+	a := accessRig{startBrowser(t), startSecured(t)}
+	a.tolerated = "status of 404"
+	a.logIn(a.s.ui(""), "admin")
+
+	a.openChangePassword("gone")
+	a.s.shell("ringlog user delete gone")
+	a.click("Change password")
+	a.expect("there is no such user")
+	if users := a.s.shell("ringlog user list"); strings.Contains(users, "gone") {
+		t.Errorf("the deleted user exists again:\n%s", users)
+	}
+
+	for user, planned := range map[string]bool{"rotated": true, "robbed": false} {
+		a.openChangePassword(user)
+		login := clientauth.Config{SASL: scram.Auth{User: user, Pass: "leaked"}.AsSha256Mechanism()}
+		conn, err := login.Kafka(new(net.Dialer).DialContext)(t.Context(), "tcp", a.s.Address)
+		must(t, err)
+		defer conn.Close()
+		if planned {
+			a.tick("[name=planned_rotation]")
+			a.command("--planned-rotation")
+		}
+		a.check()
+		a.click("Change password")
+		a.expect("The password was set")
+		if _, err := ringlogtest.Exchange[*kmsg.MetadataResponse](conn, kmsg.NewPtrMetadataRequest()); (err == nil) != planned {
+			t.Errorf("%s: a request with the old login: %v", user, err)
 		}
 	}
 }
