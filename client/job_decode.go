@@ -15,6 +15,7 @@ func decodeJobs(d *wire.Delivery) (jobs, undecodable []Job, err error) {
 	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
 	defer reader.Close()
 	locked := d.Locked
+	jobs = make([]Job, 0, lockedCount(d))
 	for rest := d.Batches; len(rest) > 0 && len(locked) > 0; {
 		batch, after, failure := record.Next(rest)
 		if failure != nil { // the next batch cannot be found
@@ -43,6 +44,14 @@ func decodeJobs(d *wire.Delivery) (jobs, undecodable []Job, err error) {
 		undecodable = missingJobs(d, jobs)
 	}
 	return jobs, undecodable, err
+}
+
+// lockedCount returns how many records a delivery has locked, but no more than its bytes can plausibly hold.
+func lockedCount(d *wire.Delivery) (count int) {
+	for _, l := range d.Locked {
+		count += int(min(max(l.Last-l.First+1, 0), workerJobsMax))
+	}
+	return min(count, len(d.Batches)/8)
 }
 
 // missingJobs returns a job without content for each locked offset that jobs lacks.

@@ -54,7 +54,7 @@ type worker struct {
 	conns    *pool
 	stopping context.Context // ends when no more jobs are to be locked
 	stop     context.CancelCauseFunc
-	handling context.Context // the parent of the handlers' contexts
+	handling context.Context // ends the handlers' contexts
 	tasks    chan *task
 	queued   atomic.Int64 // tasks that no handler has taken
 	feeding  sync.WaitGroup
@@ -69,6 +69,7 @@ type worker struct {
 	topics       [][16]byte          // to which the coordinator has subscribed the worker
 	feeds        map[string]*jobFeed // by leader address; a feed stays when it has no partitions
 	leaders      int                 // the feeds that have partitions
+	leaderless   bool                // some partition has no feed
 	budget       budget
 	failure      error
 	flushOverdue bool // no more jobs are locked until Flush returns
@@ -85,7 +86,9 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 	}
 	defer c.metadata.hold(config.Topics...)()
 	for _, name := range config.Topics {
-		if _, err := c.topic(ctx, name); err != nil {
+		if _, err := c.topic(ctx, name); ctx.Err() != nil {
+			return nil
+		} else if err != nil {
 			return err
 		}
 	}
@@ -188,7 +191,7 @@ func (w *worker) heartbeat() (leave func()) {
 	heard := time.Now()
 	var leaderless stallTimer
 	var retries backoff
-	for interval := time.Duration(0); pause(w.stopping, interval); {
+	for interval := time.Duration(0); w.awaitHeartbeat(interval); {
 		response, err := beats.send(w.stopping, wire.KindQueueHeartbeat, new(request))
 		if err != nil {
 			interval = retries.next(w.client.metadata.current.Load(), time.Now(), err)
@@ -197,7 +200,7 @@ func (w *worker) heartbeat() (leave func()) {
 		case err == nil:
 			retries = backoff{}
 			request.Member.Epoch, heard = response.Epoch, time.Now()
-			interval = min(max(time.Duration(response.IntervalMillis)*time.Millisecond, retryBackoff), heartbeatIntervalMax)
+			interval = max(time.Duration(response.IntervalMillis)*time.Millisecond, retryBackoff)
 			w.subscribe(response.Partitions)
 			w.checkLeaders(&leaderless)
 		case w.stopping.Err() != nil:
@@ -212,6 +215,27 @@ func (w *worker) heartbeat() (leave func()) {
 	}
 	request.Member.Epoch = leaveEpoch
 	return func() { beats.warnOfFailedLeave(beats.leave(w.conns.ctx, wire.KindQueueHeartbeat, &request)) }
+}
+
+// awaitHeartbeat waits for the interval, or less if a topic is missing, new or without a leader. It reports whether
+// the worker goes on.
+func (w *worker) awaitHeartbeat(interval time.Duration) bool {
+	for due := time.Now().Add(interval); pause(w.stopping, min(time.Until(due), heartbeatIntervalMax)); {
+		if !time.Now().Before(due) || !w.readsAllTopics() {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *worker) readsAllTopics() bool {
+	view := w.client.metadata.current.Load()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.leaderless && !slices.ContainsFunc(w.config.Topics, func(name string) bool {
+		topic := view.topic(name)
+		return topic == nil || !slices.Contains(w.topics, topic.ID)
+	})
 }
 
 // subscribe takes only the topics from an assignment, because a coordinator up to 0.9.0 divides their partitions.
@@ -277,7 +301,7 @@ func (w *worker) route() (view *snapshot, leaderless *TopicPartition) {
 	for address, f := range w.feeds {
 		f.partitions = routes[address]
 	}
-	w.leaders = len(routes)
+	w.leaders, w.leaderless = len(routes), leaderless != nil
 	w.wakeFeeds()
 	return view, leaderless
 }

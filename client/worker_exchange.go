@@ -16,9 +16,10 @@ import (
 
 const (
 	// acceptLinger is how long an accepted job waits for a request that can carry it.
-	acceptLinger = 2 * time.Millisecond
-	// confirmDelay is how long the worker waits for a confirmation before it asks for one.
-	confirmDelay = 25 * time.Millisecond
+	acceptLinger = 5 * time.Millisecond
+	// confirmDelay is how long the worker waits for a confirmation before it asks for one. It is longer than the
+	// round trip to a busy broker, which more requests would only slow down.
+	confirmDelay = 150 * time.Millisecond
 )
 
 // carrier has the accepted jobs of a lease that travel with its requests. It is guarded by lease.mu.
@@ -171,6 +172,12 @@ func (l *lease) noteConfirmations(response *wire.Exchanged) {
 
 // requestConfirmations waits until the broker has stored the accepted jobs that it has received.
 func (l *lease) requestConfirmations() {
+	l.mu.Lock()
+	awaited := len(l.carrier.tickets) > 0
+	l.mu.Unlock()
+	if !awaited {
+		return
+	}
 	var response wire.Exchanged
 	err := l.conn.call(l.conn.ctx, wire.KindExchange, &wire.Exchange{Mode: wire.ModeConfirm, Acquire: wire.Acquire{Group: l.worker.config.Group}}, &response)
 	l.mu.Lock()

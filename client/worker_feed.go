@@ -130,7 +130,7 @@ func (f *jobFeed) request(s *feedStep) {
 	w := f.worker
 	request := &wire.Exchange{Mode: s.mode, Acquire: wire.Acquire{Group: w.config.Group, RecordsMax: int32(s.jobs), Partitions: s.partitions}}
 	wait := s.wait
-	if len(f.failing) > 0 && time.Now().After(f.retryAt) {
+	if len(f.failing) > 0 && !time.Now().Before(f.retryAt) {
 		f.failing = nil
 	}
 	skips := len(f.failing) > 0
@@ -237,7 +237,7 @@ func (f *jobFeed) call(s *feedStep, request *wire.Exchange) (*wire.Exchanged, er
 			}
 			if now := locks.conn.reads.Load(); now != reads {
 				reads, silentChecks = now, 0
-			} else if silentChecks++; silentChecks == silentChecksMax {
+			} else if silentChecks++; silentChecks == silentChecksMax && !locks.old { // an old broker cannot take jobs back
 				w.admit(s.reserved, 0)
 				s.reserved = 0
 			}

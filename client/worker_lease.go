@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,8 +32,10 @@ type task struct {
 // lease tracks the locks of one connection. The broker releases them when it closes, so results are never
 // sent on another one. Renewals have their own goroutine, because results wait for a disk.
 type lease struct {
-	worker     *worker
-	conn       *conn
+	worker *worker
+	conn   *conn
+	// values is the parent of the tasks' contexts. It never ends, which spares it a list of them; see abortAll.
+	values     context.Context
 	hasResults signal
 	lockChange signal
 	// old says that the broker does not know wire.Exchange. Only the feed uses it.
@@ -49,7 +52,11 @@ type lease struct {
 func newLease(w *worker, c *conn) *lease {
 	l := &lease{worker: w, conn: c, hasResults: newSignal(), lockChange: newSignal(), held: map[recordID]*task{}, lock: time.Minute}
 	l.carrier = newCarrier(l.hasResults)
-	w.conns.running.Go(l.sendResults)
+	l.values = context.WithoutCancel(w.handling)
+	w.conns.running.Go(func() {
+		defer context.AfterFunc(w.handling, l.abortAll)()
+		l.sendResults()
+	})
 	w.conns.running.Go(l.renewLocks)
 	return l
 }
@@ -65,10 +72,14 @@ func (l *lease) hold(tasks []*task, p wire.Partition, jobs []Job, lock time.Dura
 		l.lock = lock
 		l.lockChange.notify()
 	}
-	renewAt := time.Now().Add(lock / 3)
+	renewAt, aborted := time.Now().Add(lock/3), context.Cause(l.worker.handling)
+	tasks = slices.Grow(tasks, len(jobs))
 	for _, job := range jobs {
 		t := &task{job: job, id: recordID{p, job.Offset}, lease: l, renewAt: renewAt}
-		t.ctx, t.cancel = context.WithCancelCause(l.worker.handling)
+		t.ctx, t.cancel = context.WithCancelCause(l.values)
+		if aborted != nil {
+			t.cancel(aborted)
+		}
 		if earlier := l.held[t.id]; earlier != nil { // its lock expired unnoticed
 			earlier.cancel(ErrLockLost)
 		}
@@ -110,8 +121,12 @@ func (t *task) report(err error) {
 
 // sendResults sends what has accumulated behind the previous request.
 func (l *lease) sendResults() {
+	stopping := l.worker.stopping.Done()
 	for closed := false; !closed; {
 		select {
+		case <-stopping:
+			stopping = nil
+			l.requestConfirmations()
 		case <-l.hasResults:
 		case <-l.carrier.confirmDue.C:
 			l.requestConfirmations()
@@ -138,11 +153,20 @@ func (l *lease) sendResults() {
 	}
 }
 
+// abortAll ends the contexts of the tasks when the worker's time to stop has run out.
+func (l *lease) abortAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.held {
+		t.cancel(context.Cause(l.worker.handling))
+	}
+}
+
 func (l *lease) loseAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, t := range l.held {
-		t.cancel(ErrLockLost)
+		t.cancel(cmp.Or(context.Cause(l.worker.handling), ErrLockLost))
 	}
 	l.held = nil
 	l.sendSingly(l.carrier.takeAccepted())

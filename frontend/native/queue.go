@@ -135,7 +135,7 @@ func (c *call) fetchJobs(ctx context.Context, session *broker.ShareSession, requ
 	pause := c.queue.supersede(interrupt)
 	response.LockMillis = session.LockMillis()
 	fetch := broker.ShareFetch{
-		RecordsMax: int(request.RecordsMax), BytesMax: c.security.FetchBytesMax(c.clientID, pushBytesMax), Exact: true, Watch: watch,
+		RecordsMax: int(request.RecordsMax), BytesMax: c.security.FetchBytesMax(c.clientID, pushBytesMax), Exact: true, Excerpts: true, Watch: watch,
 		Wait: min(time.Duration(request.WaitMillis)*time.Millisecond, acquireWaitMax), AuthorizedIndex: c.broker.Image().Index,
 	}
 	if fetch.Partitions = c.readable(request.Partitions, response); len(fetch.Partitions) == 0 {

@@ -91,7 +91,7 @@ func (c *call) accept(session *broker.ShareSession, request *wire.Exchange) erro
 		}
 		_, part.Err = c.topicFor(meta.OpRead, part.Topic)
 	}
-	session.StartAcknowledge(parts)
+	session.StartAcknowledgeRelaxed(parts)
 	for i := range parts {
 		parts[i].Acks = nil // only their result is kept
 	}

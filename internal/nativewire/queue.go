@@ -62,7 +62,7 @@ type Delivery struct {
 	Topic     string
 	Code      Code
 	Locked    []Locked
-	Batches   []byte // whole batches, which may hold other records too
+	Batches   []byte // valid batches, which may hold other records too
 }
 
 func (m *Delivery) fields(c *Codec) {

@@ -40,6 +40,7 @@ type shareChunk struct {
 	// sourcesIndex is the index of metadata that lists the sources of its dead letters, or 0 if it was not inspected.
 	sourcesIndex uint64
 	refs         atomic.Int32
+	indexes      chunkIndexes
 }
 
 var largeShareChunks goheap.FreeList[shareChunk]
@@ -58,7 +59,13 @@ func newShareChunk(from int64, bytes int) (c *shareChunk) {
 }
 
 func (c *shareChunk) release() {
-	if c.refs.Add(-1) == 0 && cap(c.data) == shareReadBytes {
+	if c.refs.Add(-1) > 0 {
+		return
+	}
+	for slot := range c.indexes.slots {
+		c.indexes.drop(slot)
+	}
+	if cap(c.data) == shareReadBytes {
 		clear(c.batches)
 		c.batches, c.data, c.bounds, c.listed = c.batches[:0], c.data[:0], c.bounds[:0], 0
 		largeShareChunks.Put(c)

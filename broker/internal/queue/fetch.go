@@ -32,6 +32,8 @@ type Request struct {
 	// BatchSize is the preferred number of records in a share.Acquired; 0 is no limit.
 	BatchSize int
 	Exact     bool
+	// Excerpts allows batches that lack records which are not locked, and that have lost their compression.
+	Excerpts bool
 	// Wait is how long the fetch waits for its first record. A fetch that does not wait passes those that do.
 	Wait time.Duration
 	// Watch makes the fetch lock nothing, and end with Records.Offered when it could.
@@ -63,7 +65,7 @@ type Records struct {
 // Part is what a Request has acquired in one partition.
 type Part struct {
 	SharePartition
-	// Batches are whole batches in order, valid until Records.Release. Only the offsets in Acquired are locked.
+	// Batches are valid batches in order, valid until Records.Release. Only the offsets in Acquired are locked.
 	Batches  [][]byte
 	Bytes    int
 	Acquired []share.Acquired
@@ -94,6 +96,9 @@ type shareFetch struct {
 	visits   []shareVisit
 	// watches is Request.Watch, and passes says that the fetch does not wait for its turn.
 	watches, passes bool
+	// excerpts is Request.Excerpts.
+	excerpts       bool
+	wantedExcerpts []wantedExcerpt
 	// offeredBy is the partition that has ended the watch.
 	offeredBy atomic.Pointer[sharePartition]
 
@@ -148,7 +153,7 @@ func (f *shareFetch) leaveOthers(p *sharePartition) {
 func (s *Session) Fetch(ctx context.Context, q Request) *Records {
 	f := &shareFetch{session: s, service: s.group.shares, bytesMax: min(q.BytesMax, s.group.shares.Options.FetchBytesMax), woken: make(chan struct{}, 1),
 		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)},
-		watches: q.Watch, passes: q.Wait <= 0, authorizedIndex: q.AuthorizedIndex}
+		watches: q.Watch, excerpts: q.Excerpts, passes: q.Wait <= 0, authorizedIndex: q.AuthorizedIndex}
 	if f.result.Parts = f.firstPart[:0]; q.RecordsMax <= 0 {
 		return &f.result
 	}
@@ -192,6 +197,7 @@ func (s *Session) Fetch(ctx context.Context, q Request) *Records {
 	for i := range f.visits {
 		f.visits[i].leave()
 	}
+	f.makeExcerpts()
 	if served > 0 {
 		s.mu.Lock()
 		s.delivered, s.turn = time.Now(), (turn+served)%len(f.visits)
@@ -349,7 +355,7 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.To
 		}
 		taken := f.request.Taken()
 		if part.Acquired, ok = p.state.Acquire(offset, &c.batches[i], &f.request, part.Acquired); f.request.Taken() > taken {
-			out.add(c, i)
+			out.add(c, i, f.request.Taken()-taken)
 		}
 		if from = c.batches[i].Last + 1; !ok {
 			return false, nil
@@ -419,6 +425,8 @@ type shareAppender struct {
 	chunk      *shareChunk
 	begin, end int32
 	lastBase   int64
+	// excerpt says that the last slice is to be replaced, and so takes no other batch.
+	excerpt bool
 }
 
 func (a *shareAppender) fits(c *shareChunk, i int) bool {
@@ -426,7 +434,8 @@ func (a *shareAppender) fits(c *shareChunk, i int) bool {
 	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.heldBytes < shareHeldBytesMax)
 }
 
-func (a *shareAppender) add(c *shareChunk, i int) {
+// add adds batch i, of which that many records have been locked.
+func (a *shareAppender) add(c *shareChunk, i int, records int64) {
 	if c.batches[i].First == a.lastBase {
 		return // two chunks describe parts of this batch
 	}
@@ -435,10 +444,14 @@ func (a *shareAppender) add(c *shareChunk, i int) {
 		c.refs.Add(1)
 		r.chunks, r.heldBytes = append(r.chunks, c), r.heldBytes+c.heldBytes()
 	}
-	if c != a.chunk || begin != a.end {
+	excerpt := a.fetch.excerpts && c.worthAnExcerpt(i, records)
+	if c != a.chunk || begin != a.end || excerpt || a.excerpt {
 		part.Batches, a.begin = append(part.Batches, nil), begin
 	}
-	a.chunk, a.end, a.lastBase = c, end, c.batches[i].First
+	if excerpt {
+		a.fetch.wantedExcerpts = append(a.fetch.wantedExcerpts, wantedExcerpt{len(r.Parts), len(part.Batches) - 1, c, i})
+	}
+	a.chunk, a.end, a.lastBase, a.excerpt = c, end, c.batches[i].First, excerpt
 	part.Batches[len(part.Batches)-1] = c.data[a.begin:end:end]
 	part.Bytes += int(end - begin)
 	r.Bytes += int(end - begin)

@@ -121,7 +121,7 @@ type Service struct {
 	retired  share.Counts // of ended share-partitions
 	stopped  bool
 
-	cachedBytes                                      atomic.Int64
+	cachedBytes, indexBytes                          atomic.Int64
 	deadLetters, deadLetterFailures, deadLetterLoops atomic.Int64
 	stores, storeFailures, storedBytes               atomic.Int64
 
@@ -198,6 +198,7 @@ func (s *Service) groupLocked(id string) *shareGroup {
 	g := s.groups[id]
 	if g == nil {
 		g = &shareGroup{shares: s, id: id, partitions: map[SharePartition]*sharePartition{}}
+		g.stores.hurry = make(chan struct{}, 1)
 		g.configure()
 		s.groups[id] = g
 	}

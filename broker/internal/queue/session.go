@@ -158,6 +158,13 @@ func (s *Session) StartAcknowledge(parts []Acks) {
 	}
 }
 
+// StartAcknowledgeRelaxed is StartAcknowledge for a worker that goes on without the confirmation. The store may wait a
+// few milliseconds, so that it covers more acknowledgements.
+func (s *Session) StartAcknowledgeRelaxed(parts []Acks) {
+	s.group.stores.relaxed.Store(true)
+	s.StartAcknowledge(parts)
+}
+
 // AwaitAcknowledged waits until the acknowledgements of StartAcknowledge are durable, or sets their errors.
 func (s *Session) AwaitAcknowledged(ctx context.Context, parts []Acks) {
 	deadline := time.Now().Add(confirmTimeout)
@@ -213,6 +220,7 @@ func (a pendingAck) await(ctx context.Context, deadline time.Time) error {
 	if a.partition.settled(a.sequence) {
 		return a.partition.await(context.Background(), a.sequence, nil)
 	}
+	node.Signal(a.partition.group.stores.hurry)
 	timeout := time.NewTimer(time.Until(deadline))
 	defer timeout.Stop()
 	return a.partition.await(ctx, a.sequence, timeout.C)

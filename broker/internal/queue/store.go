@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -20,6 +21,9 @@ import (
 
 // shareStoreBytesMax is the size at which a store request is complete.
 const shareStoreBytesMax = 256 << 10
+
+// relaxedStoreDelay is how long a store waits for further changes while no request waits for it.
+const relaxedStoreDelay = 5 * time.Millisecond
 
 // Timestamps with a meaning in Host.OffsetAt.
 const timestampLatest, timestampEarliest = -1, -2
@@ -208,6 +212,9 @@ type storeQueue struct {
 	running bool
 	// plugs counts the requests that are still adding partitions.
 	plugs int
+	// relaxed says that acknowledgements have arrived whose sender does not wait for the store. hurry ends the delay.
+	relaxed atomic.Bool
+	hurry   chan struct{}
 }
 
 func (g *shareGroup) enqueue(p *sharePartition) {
@@ -246,6 +253,12 @@ func (g *shareGroup) runStores() {
 	var pause retryPause
 	var batch []*sharePartition
 	for {
+		if g.stores.relaxed.Swap(false) {
+			select {
+			case <-time.After(relaxedStoreDelay):
+			case <-g.stores.hurry:
+			}
+		}
 		g.stores.Lock()
 		batch, g.stores.dirty = append(batch, g.stores.dirty...), g.stores.dirty[:0]
 		if len(batch) == 0 {
