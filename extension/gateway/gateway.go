@@ -54,6 +54,7 @@ type Gateway struct {
 	forwarding forwarding
 	calls      peerCalls
 	leases     leases
+	jobLines   jobLines
 	largeReads slots         // see holdPage
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 
@@ -72,6 +73,7 @@ func New(o Options) *Gateway {
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
 	g.leases.granted = map[string]*lease{}
+	g.jobLines.lines = map[worker]*jobLine{}
 	g.calls.init(g)
 	return g
 }

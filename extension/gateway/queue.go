@@ -14,7 +14,7 @@ import (
 // Queue workers without a connection. The node that has the request keeps no state:
 //
 //	FetchJobs ──join─────▶ coordinator: one proxy member per topic
-//	          ──lock─────▶ each leader in turn: a lease holds a broker.ShareSession
+//	          ──lock─────▶ a leader that has jobs (queue_watch.go): a lease holds a broker.ShareSession
 //	          ──fetch────▶ that leader: the locked offsets, read like any others
 //	Acknowledge ─settle──▶ leader of the receipt's partition
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -17,12 +18,13 @@ import (
 )
 
 const (
-	// roundTime is how long a fetch waits at all leaders together before it checks access again. It waits at one at a
-	// time, so that it locks no surplus jobs.
-	roundTime = 250 * time.Millisecond
+	// roundTime is how long a fetch waits before it checks access and leaders again.
+	roundTime = time.Second
+	// silentLeaderTime is after how long a fetch turns from a leader that does not respond to the others.
+	silentLeaderTime = 2 * time.Second
 	// leaderRetryTime is how long a fetch that has found no job tries an unavailable leader, even if it asked to wait less.
 	leaderRetryTime = 5 * time.Second
-	// giveBackTime is how long a cancelled fetch takes, after its wait, to hear from the leader and release its jobs.
+	// giveBackTime is how long an abandoned fetch takes to release the jobs that it has locked.
 	giveBackTime = 5 * time.Second
 )
 
@@ -33,12 +35,17 @@ type lockRequest struct {
 	JobsMax, BytesMax int
 	Wait              time.Duration
 	AuthorizedIndex   uint64 `json:",omitempty"` // see broker.ShareFetch
+	// Release 0.9.0 ignores these two. NoWait replaces a short Wait. With Watch, JobsMax is 0, so it locks nothing.
+	NoWait bool `json:",omitempty"`
+	Watch  bool `json:",omitempty"`
 }
 
 type lockResult struct {
 	Lease      string
 	LockMillis int32
 	Parts      []lockedPart
+	// Watched says that the node knows lockRequest.Watch, and Offered that it has found jobs.
+	Watched, Offered bool `json:",omitempty"`
 }
 
 type lockedPart struct {
@@ -78,6 +85,12 @@ func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *
 	waiting, cancel := s.untilInputEnds(ctx)
 	defer cancel()
 	round := ctx // the first round does not wait, so it also serves a client that has finished sending
+	var waiter *jobWaiter
+	defer func() {
+		if waiter != nil {
+			s.g.leaveLine(waiter)
+		}
+	}()
 	for began, rejoin := time.Now(), (time.Time{}); ; {
 		request.AuthorizedIndex = s.g.Broker.Image().Index
 		if request.Worker, topic, err = s.worker(r.Group, r.Topic); err == nil {
@@ -91,7 +104,24 @@ func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *
 		if err != nil {
 			return nil, locked, err
 		}
-		locked, err = s.g.lockRound(round, topic, request)
+		led := partitionsByLeader(topic)
+		local := len(led) == 1 && led[s.g.Broker.NodeID()] != nil
+		if waiter != nil && (request.Wait <= 0 || local || waiter.worker != request.Worker) { // it would not use its turn
+			s.g.leaveLine(waiter)
+			waiter = nil
+		}
+		lock := func(leader int32) (lockResult, error) { return s.g.lockAt(round, topic, led, leader, request) }
+		switch {
+		case request.Wait <= 0:
+			locked, err = lockAtAny(led, lock)
+		case local:
+			locked, err = s.g.waitAndLock(round, led[s.g.Broker.NodeID()], request)
+		default:
+			if waiter == nil {
+				waiter = s.g.joinLine(request.Worker)
+			}
+			locked, err = s.g.lockInLine(round, waiter, led, request, lock)
+		}
 		pause, limit := time.Duration(0), r.Wait
 		if err != nil {
 			pause, limit = retryPauseMax, max(r.Wait, leaderRetryTime)
@@ -108,65 +138,100 @@ func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *
 		if err := s.g.sleep(ctx, pause); err != nil {
 			return nil, locked, err
 		}
-		request.Wait = min(r.Wait-time.Since(began), roundTime)
+		if request.Wait = min(r.Wait-time.Since(began), roundTime); err != nil {
+			request.Wait = 0 // all leaders are asked again, so that the error stays if its cause does
+		}
 	}
 }
 
-// lockRound asks the leaders in random order until one has jobs. They share request.Wait.
-func (g *Gateway) lockRound(ctx context.Context, topic *broker.Topic, request lockRequest) (locked lockResult, failure error) {
-	var leaders []int32
+func partitionsByLeader(topic *broker.Topic) map[int32][]int32 {
 	led := map[int32][]int32{}
-	for _, p := range rand.Perm(len(topic.Partitions)) {
+	for p := range topic.Partitions {
 		leader := topic.Partitions[p].Leader
-		if led[leader] = append(led[leader], int32(p)); len(led[leader]) == 1 {
-			leaders = append(leaders, leader)
-		}
+		led[leader] = append(led[leader], int32(p))
 	}
-	request.Wait = max(request.Wait/time.Duration(len(leaders)), retryPauseMin) // a leader serves one fetch of a partition at a time
-	for _, leader := range leaders {
-		if g.draining.Err() != nil {
-			return lockResult{}, errStopping
-		}
-		if ctx.Err() != nil {
-			return lockResult{}, ctx.Err()
-		}
-		request.Partitions = led[leader]
-		response, err := g.lockAt(ctx, topic, leader, request)
-		if err == nil && len(response.Body.Parts) > 0 {
-			return response.Body, nil
+	return led
+}
+
+// lockAtAny asks the leaders in random order until one has jobs.
+func lockAtAny(led map[int32][]int32, lock func(leader int32) (lockResult, error)) (_ lockResult, failure error) {
+	leaders := slices.Collect(maps.Keys(led))
+	for _, i := range rand.Perm(len(leaders)) {
+		locked, err := lock(leaders[i])
+		if err == nil && len(locked.Parts) > 0 {
+			return locked, nil
 		}
 		failure = cmp.Or(failure, err)
 	}
 	return lockResult{}, failure
 }
 
-// lockAt waits at the leader if a connection for that is free, and otherwise here.
-func (g *Gateway) lockAt(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (message[lockResult], error) {
-	if leader != g.Broker.NodeID() {
-		if waits := g.forwarding.to(leader).waits; waits.tryTake() {
-			defer waits.give()
-			return g.lockAtPeer(ctx, topic, leader, request)
-		}
-		if err := g.sleep(ctx, request.Wait); err != nil {
-			return message[lockResult]{}, err
-		}
-		request.Wait = retryPauseMin
+// waitAndLock serves a fetch of which this node is the only leader.
+func (g *Gateway) waitAndLock(ctx context.Context, partitions []int32, request lockRequest) (lockResult, error) {
+	waiting, cancel := g.untilDrained(ctx)
+	defer cancel()
+	request.Partitions = partitions
+	response, err := g.serveLock(waiting, message[lockRequest]{Body: request})
+	if len(response.Body.Parts) == 0 && g.draining.Err() != nil {
+		err = errStopping
 	}
-	return g.calls.lock.call(ctx, leader, message[lockRequest]{Body: request})
+	return response.Body, err
 }
 
-// lockAtPeer waits at another node. That node does not learn of a cancellation and may still lock jobs, so the call
-// goes on and releases them.
-func (g *Gateway) lockAtPeer(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (message[lockResult], error) {
-	calling, cancel := context.WithCancel(g.closing)
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(request.Wait+giveBackTime, cancel) })()
-	response, err := g.calls.lock.forward(calling, leader, message[lockRequest]{Body: request})
-	if err != nil || ctx.Err() == nil {
-		return response, err
+// lockAt locks the jobs that a leader has now.
+func (g *Gateway) lockAt(ctx context.Context, topic *broker.Topic, led map[int32][]int32, leader int32, request lockRequest) (lockResult, error) {
+	if g.draining.Err() != nil {
+		return lockResult{}, errStopping
 	}
-	g.settle(calling, topic, request.Worker, response.Body.givenBack(nil)) // after a failure, the locks expire
-	return message[lockResult]{}, ctx.Err()
+	if ctx.Err() != nil {
+		return lockResult{}, ctx.Err()
+	}
+	request.Partitions, request.Wait, request.NoWait = led[leader], retryPauseMin, true
+	if leader == g.Broker.NodeID() {
+		response, err := g.serveLock(ctx, message[lockRequest]{Body: request})
+		return response.Body, err
+	}
+	if len(led) > 1 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, silentLeaderTime, fail(extension.ErrUnavailable, "broker %d does not respond", leader))
+		defer cancel()
+	}
+	return g.lockAtPeer(ctx, topic, leader, request)
+}
+
+// lockAtPeer locks jobs at another node. That node does not learn of a cancellation and may still lock jobs, so the call
+// goes on and releases them.
+func (g *Gateway) lockAtPeer(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (lockResult, error) {
+	type outcome struct {
+		locked lockResult
+		err    error
+	}
+	limit := g.forwarding.to(leader).calls
+	if err := limit.take(ctx); err != nil {
+		return lockResult{}, fail(extension.ErrUnavailable, "waiting to forward to broker %d: %v", leader, err)
+	}
+	done := make(chan outcome)
+	go func() {
+		response, err := g.calls.lock.forward(g.closing, leader, message[lockRequest]{Body: request})
+		limit.give()
+		select {
+		case done <- outcome{response.Body, err}:
+		case <-ctx.Done():
+			_ = g.run(g.closing, giveBackTime, func(ctx context.Context) error { // after a failure, the locks expire
+				g.settle(ctx, topic, request.Worker, response.Body.givenBack(nil))
+				return nil
+			})
+		}
+	}()
+	select {
+	case o := <-done:
+		return o.locked, o.err
+	case <-ctx.Done():
+		if silent, ok := errors.AsType[*extension.Error](context.Cause(ctx)); ok {
+			return lockResult{}, silent
+		}
+		return lockResult{}, ctx.Err()
+	}
 }
 
 // givenBack returns a postponement without delay for each locked job that is not in seen.
@@ -190,6 +255,15 @@ func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (
 		return response, queueError(err)
 	}
 	fetch := broker.ShareFetch{RecordsMax: q.JobsMax, BytesMax: q.BytesMax, Exact: true, Wait: q.Wait, AuthorizedIndex: q.AuthorizedIndex}
+	if q.NoWait {
+		fetch.Wait = 0
+	}
+	if q.Watch {
+		fetch.Watch, fetch.RecordsMax = true, 1
+		var cancel context.CancelFunc
+		ctx, cancel = g.untilDrained(ctx)
+		defer cancel()
+	}
 	for _, p := range q.Partitions {
 		fetch.Partitions = append(fetch.Partitions, broker.SharePartition{Topic: q.Worker.Topic, Partition: p})
 	}
@@ -203,7 +277,7 @@ func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (
 			jobs += a.Last - a.First + 1
 		}
 	}
-	result.LockMillis = l.session.LockMillis()
+	result.LockMillis, result.Watched, result.Offered = l.session.LockMillis(), q.Watch, records.Offered
 	if result.Lease = g.leases.grant(l, jobs); jobs == 0 && err != nil {
 		return response, queueError(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/extension"
 	wire "ringlog/internal/nativewire"
 	"ringlog/server/servertest"
 )
@@ -28,13 +29,13 @@ func patientQueues(nodes int) servertest.Options {
 func TestWorkIsSharedOnOneBroker(t *testing.T) {
 	t.Parallel()
 	run(t, patientQueues(1), workersShareOnePartition, crashedWorkerHoldsUpNoJob, partitionsTakeTurns, kafkaAndNativeWorkersShareOnePartition,
-		acceptsSurviveRejectedRequests)
+		acceptsSurviveRejectedRequests, workerGetsOnlyItsPartOfABatch, waitingFetchesOfFrontendsShareJobs, workEndsQuietlyBeforeItBegins)
 }
 
 func TestWorkIsSharedOnThreeBrokers(t *testing.T) {
 	t.Parallel()
 	run(t, patientQueues(3), workersShareOnePartition, crashedWorkerHoldsUpNoJob, partitionsTakeTurns, acceptsSurviveRejectedRequests,
-		workerLocksOnlyWhatItCanBegin, workerOfOldBrokersLocksOnlyWhatItCanBegin, silentBrokerHoldsUpNoOther)
+		workerLocksOnlyWhatItCanBegin, workerOfOldBrokersLocksOnlyWhatItCanBegin, silentBrokerHoldsUpNoOther, waitingFetchesOfFrontendsShareJobs)
 }
 
 // startWorker starts a worker that runs one job at a time, reports it to begun, and holds it until the test ends.
@@ -238,4 +239,55 @@ func acceptsSurviveRejectedRequests(f *fixture) {
 	if got := f.workOff(1); !slices.Equal(got, []int{1000}) {
 		f.Errorf("the next worker ran %v", got)
 	}
+}
+
+func workerGetsOnlyItsPartOfABatch(f *fixture) {
+	const backlog = 500
+	f.create(1)
+	f.store(0, 0, backlog)
+	var received atomic.Int64
+	f.setRule(func(p *frame) bool {
+		if !p.request && p.Kind == wire.KindExchange {
+			received.Add(int64(p.Length))
+		}
+		return true
+	})
+	if got := f.workOff(backlog); !slices.Equal(got, span(0, backlog)) || received.Load() > backlog*1000 {
+		f.Errorf("%d jobs took %d bytes", len(got), received.Load())
+	}
+}
+
+// Each fetch that waits in a frontend must get a job, wherever the job and the fetch are.
+func waitingFetchesOfFrontendsShareJobs(f *fixture) {
+	const fetches = 12
+	f.create(3)
+	fetch := func(n int, request extension.JobRequest, use func(extension.Job) error) error {
+		request.Group, request.Topic, request.JobsMax = f.name, f.name, 1
+		return f.cluster.Server(n%len(f.cluster.NativeAddrs())+1).Log().FetchJobs(f.ctx, request, use)
+	}
+	begun := make(chan client.Job, fetches)
+	note := func(job extension.Job) error {
+		begun <- client.Job{Attempt: job.DeliveryCount}
+		return job.Err
+	}
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	for n := range fetches {
+		f.await("an empty queue", func() bool { return fetch(n, extension.JobRequest{}, note) == nil })
+		waiting.Go(func() {
+			if err := fetch(n, extension.JobRequest{Wait: testTimeout}, note); err != nil {
+				f.Error(err)
+			}
+		})
+	}
+	for p := range int32(3) {
+		f.store(p, 0, fetches/3)
+		f.wantFirstAttempts(begun, fetches/3)
+	}
+}
+
+func workEndsQuietlyBeforeItBegins(f *fixture) {
+	ctx, stop := context.WithCancel(f.ctx)
+	stop()
+	f.check(f.Work(ctx, client.WorkerConfig{Group: f.name, Topics: []string{f.name}}, func(context.Context, client.Job) error { return nil }))
 }
