@@ -352,6 +352,7 @@ func TestLostPageRepeatsJobsAndLosesNone(t *testing.T) {
 
 func TestWaitingJobsAreBounded(t *testing.T) {
 	r := newWaitingRig(t, nil)
+	r.end = 20_000
 	r.RefuseWaiting(true)
 	r.untilIdle(200, postponeOdd)
 	if s := r.Status(r.now, 0); s.BackedOff != 2000 || len(r.pages) > 0 {
