@@ -165,7 +165,9 @@ func (in operator) storedDue() time.Time {
 func (in operator) awaitListedLetters() {
 	in.awaitOutput("queue redrive mailer --json", true, `"reason": "bad address"`)
 	in.awaitOutput("queue redrive mailer --json", true, `"cause": "exhausted"`)
-	in.awaitOutput("queue describe mailer --json", false, "dead_unlisted")
+	if text := in.client("", "queue describe mailer --json"); strings.Contains(text, "dead_unlisted") {
+		in.t.Errorf("the jobs are counted twice: %s", text)
+	}
 }
 
 // resumeQueue checks that the queue delivers just its unfinished jobs, with their counts, and then its dead ones.
