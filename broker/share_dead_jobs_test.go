@@ -31,14 +31,14 @@ func TestDeadJobsOutlastFailovers(t *testing.T) {
 		w.ack(3, 3, share.Accept)
 		q.elect(meta.OffsetsTopic, 3)
 		q.elect("orders", 2)
-		expectDead("[{1 2 1 rejected }]")
+		expectDead("[{1 2 1 rejected  0}]")
 
 		done, err := q.nodes[1].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 2, 3}, Kept: true})
 		if q.check(err); done.Revived != 1 {
 			q.Fatalf("%+v, want only offset 2 revived", done)
 		}
 		q.elect("orders", 1)
-		expectDead("[{1 1 1 rejected }]")
+		expectDead("[{1 1 1 rejected  0}]")
 		q.worker(1).expect(0, "2-2#1")
 	})
 }
@@ -96,6 +96,46 @@ func TestDeadJobsStayWithinTheirShareOfTheGroupsMemory(t *testing.T) {
 			listed := slices.ContainsFunc(list.Ranges, func(r share.DeadRange) bool { return r.First <= ack.First && ack.First <= r.Last })
 			if ack.Type == share.Reject && !listed {
 				q.Fatalf("job %d is lost", ack.First)
+			}
+		}
+	})
+}
+
+func TestDeadJobsAreCountedExactlyThroughFailoversAtTheLimit(t *testing.T) {
+	const rounds, jobs, groupsBytes = 30, 2000, 8 * 3000
+	synctest.Test(t, func(t *testing.T) {
+		c := formCluster(t)
+		c.adjust = func(o *broker.Options) { o.GroupsBytesMax = groupsBytes }
+		c.startAll(nil)
+		q := newQueue(c)
+		q.commit(meta.RaiseLevel{Level: meta.FeatureDeadList.Level()})
+		leader := int32(1)
+		for round := range int64(rounds) {
+			w, first := q.worker(leader), round*jobs
+			q.produce(make([]string, jobs)...)
+			w.expect(0, fmt.Sprintf("%d-%d#1", first, first+jobs-1))
+			acks := []broker.ShareAcks{{SharePartition: q.orders}}
+			for offset := first; offset < first+jobs; offset += 20 {
+				acks[0].Acks = append(acks[0].Acks, share.Ack{First: offset, Last: offset + 9, Type: share.Reject},
+					share.Ack{First: offset + 10, Last: offset + 19, Type: share.Accept})
+			}
+			w.Acknowledge(q.Context(), acks)
+			q.check(acks[0].Err)
+			leader = leader%3 + 1
+			q.elect("orders", leader)
+		}
+		list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
+		q.check(err)
+		var listed int64
+		for _, r := range list.Ranges {
+			listed += r.Jobs()
+		}
+		if counted := q.describe().Dead; counted != 30_000 || listed != 30_000 || list.Ranges[0].Cause != "mixed" {
+			q.Errorf("%d jobs are counted and %d listed, beginning with %+v", counted, listed, list.Ranges[0])
+		}
+		for offset, want := range map[int64]share.JobState{0: share.JobMaybeDead, 59_980: share.JobDead, 59_999: share.JobDone} {
+			if job, err := q.nodes[2].JobState(q.Context(), queueID, q.orders, offset); err != nil || job.State != want {
+				q.Errorf("job %d is %+v, want %s: %v", offset, job, want, err)
 			}
 		}
 	})

@@ -103,8 +103,10 @@ tests:
       - {series: 'ringlog_queue_dead_letter_omitted_copies_total{instance="well"}', values: '4x600'}
       - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="lost"}', values: '0+1x600'}
       - {series: 'ringlog_queue_records{instance="well", group="mailer", state="lost"}', values: '4x600'}
-      - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="dead"}', values: '0+1x600'}
-      - {series: 'ringlog_queue_records{instance="well", group="mailer", state="dead"}', values: '4x600'}
+      - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="dead"}', values: '4x600'}
+      - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="dead_removed"}', values: '0+1x600'}
+      - {series: 'ringlog_queue_records{instance="well", group="mailer", state="dead"}', values: '600-1x600'}
+      - {series: 'ringlog_queue_records{instance="well", group="mailer", state="dead_removed"}', values: '0+1x600'}
       - {series: 'ringlog_group_storm{instance="sick", group="billing"}', values: '1x600'}
       - {series: 'ringlog_group_storm{instance="well", group="billing"}', values: '0x600'}
       - {series: 'ringlog_cluster_disputed_partitions{instance="sick"}', values: '1x600'}

@@ -569,11 +569,14 @@ groups:
           action: "Raise the topic's retention, and add workers. `ringlog queue describe` names the partitions."
 
       - alert: RinglogQueueHasDeadRecords
-        expr: delta(ringlog_queue_records{state="dead"}[1h]) > 0
+        # Retention can remove dead jobs as fast as others die.
+        expr: |
+          delta(ringlog_queue_records{state="dead"}[1h]) > 0
+          or delta(ringlog_queue_records{state="dead"}[1h]) > ignoring (state) group_left () -delta(ringlog_queue_records{state="dead_removed"}[1h])
         labels: {severity: ticket}
         annotations:
           summary: "Queue {{ $labels.group }} has given up on records"
-          why: Workers rejected them or they ran out of attempts. Without a dead-letter topic they are dropped.
+          why: Workers rejected them or they ran out of attempts. The queue lists them until retention removes their records.
           action: "Read the reasons with `ringlog queue redrive` or in the dead-letter topic, fix the cause and re-drive with `--execute`."
 
       - alert: RinglogGroupFallsBehind
