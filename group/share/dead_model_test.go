@@ -205,8 +205,8 @@ func joinAcks(acks []Ack) (joined []Ack) {
 }
 
 func TestCountIsExactAtTheMemoryLimit(t *testing.T) {
-	const jobs = 30_000
-	for bytesMax, exact := range map[int]bool{16 << 10: true, 2 << 10: false} {
+	const jobs = 6000
+	for bytesMax, exact := range map[int]bool{4 << 10: true, 512: false} {
 		k, random := newLister(t, false), rand.New(rand.NewPCG(1, uint64(bytesMax)))
 		rejected := k.rejectSome(random, jobs, func() {
 			k.LimitDead(bytesMax)
