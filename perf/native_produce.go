@@ -50,7 +50,14 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	if err := metrics.begin(ctx); err != nil {
 		return report, err
 	}
-	if err := generateNative(ctx, c, &options, &report); err != nil {
+	count := func(ctx context.Context) (total int64, err error) {
+		ends, err := c.Offsets(ctx, options.Topic, client.Latest())
+		for _, end := range ends {
+			total += end
+		}
+		return total, err
+	}
+	if err := generateChecked(ctx, &options.Load, &report, count, func() error { return generateNative(ctx, c, &options, &report) }); err != nil {
 		return report, err
 	}
 	err = metrics.end(ctx, &report, options.Acks != 0 && options.Codec == "none")

@@ -47,7 +47,20 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if err := metrics.begin(ctx); err != nil {
 		return report, err
 	}
-	if err := generate(ctx, &report, &options.Load, targets, version, options.Topic, options.ServerPID); err != nil {
+	count := func(ctx context.Context) (total int64, err error) {
+		err = c.within(ctx, func(ctx context.Context) error {
+			ends, err := c.offsets(ctx, options.Topic, targets, FromEnd)
+			for _, end := range ends {
+				total += end
+			}
+			return err
+		})
+		return total, err
+	}
+	err = generateChecked(ctx, &options.Load, &report, count, func() error {
+		return generate(ctx, &report, &options.Load, targets, version, options.Topic, options.ServerPID)
+	})
+	if err != nil {
 		return report, err
 	}
 	err = metrics.end(ctx, &report, options.Acks != 0)

@@ -255,6 +255,7 @@ var perfRemedies = []struct {
 }{
 	{watchdog.ErrTimeout, exitUnreachable, "the server may be hung or overloaded; to wait longer for a broker: --timeout"},
 	{perf.ErrDurability, exitRefused, "choose another --topic, or the --durability that the topic has"},
+	{perf.ErrNotStored, exitRefused, "to see why the broker rejects them: --acks all"},
 	{perf.ErrReplies, exitRefused, "the broker rejected requests during the run: check its log"},
 	{kerr.InvalidReplicationFactor, exitRefused, "set --replication-factor to at most the number of brokers"},
 	{perf.ErrVersion, exitRefused, "the broker is too old, or does not support the Kafka protocol"},

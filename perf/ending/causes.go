@@ -73,6 +73,10 @@ var causes = []struct {
 }
 
 func byError(err error) (e Ending, named bool) {
+	if errors.Is(err, perf.ErrNotStored) {
+		return Ending{Kind: Rejected, Cause: strings.TrimPrefix(err.Error(), "perf: "),
+			Next: "With acks none, a broker cannot report why it rejects a batch. Repeat the run with acks all, or read its log."}, true
+	}
 	for _, c := range causes {
 		i := slices.IndexFunc(c.errs, func(known error) bool { return matches(err, known) })
 		if i < 0 {

@@ -31,6 +31,11 @@ type retentionReporter interface {
 	DeletedRecords(ctx context.Context, job Job) (int64, error)
 }
 
+// storageReporter is a Driver that can count the records that job.Topic has ever stored.
+type storageReporter interface {
+	StoredRecords(ctx context.Context, job Job) (int64, error)
+}
+
 // drivers are the values of a workload's protocol.
 var drivers = map[string]Driver{
 	"raw":    rawDriver{},

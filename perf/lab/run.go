@@ -100,13 +100,23 @@ func (r *run) executeOnNewTopics(ctx context.Context) error {
 	}
 	r.setOffers()
 	r.noteKeptTopics()
-	if err := r.execute(ctx); err != nil {
+	if err := r.checkStored(ctx, r.execute(ctx)); err != nil {
 		r.end(ctx, err) // before the clean-up adds to the wiretap's events
 	} else if d := ending.Disturbance(&r.tap, r.result.Started); d != nil {
 		r.result.Disturbance, r.result.Conditions = d, append(r.result.Conditions, d.DisturbedCondition())
 	}
 	r.phase = duringCleanUp
 	return r.cleanUp(ctx)
+}
+
+// checkStored returns the error of a run, given that of its load.
+func (r *run) checkStored(ctx context.Context, err error) error {
+	reporter, canCount := r.job.Driver.(storageReporter)
+	if !canCount || r.job.Acks.Code != 0 || r.result.AcknowledgedRecords == 0 {
+		return err
+	}
+	count := func(ctx context.Context) (int64, error) { return reporter.StoredRecords(ctx, r.observerJob()) }
+	return perf.CheckStored(ctx, count, 0, r.result.AcknowledgedRecords, err)
 }
 
 // observerJob is the job for clients that only watch. Their errors say nothing about the load, so the wiretap skips them.
@@ -131,7 +141,11 @@ func (runs Runs) keptTopics() (lines []string) {
 		if more := len(r.KeptTopics) - listedMax; more > 0 {
 			names += fmt.Sprintf(" and %d more", more)
 		}
-		lines = append(lines, fmt.Sprintf("kept %s: %d records were acknowledged in all, including the warm-up", names, r.AcknowledgedRecords))
+		verb := "acknowledged"
+		if r.Workload.Acks.Code == 0 {
+			verb = "sent"
+		}
+		lines = append(lines, fmt.Sprintf("kept %s: %d records were %s in all, including the warm-up", names, r.AcknowledgedRecords, verb))
 	}
 	return lines
 }

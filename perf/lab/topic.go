@@ -174,6 +174,12 @@ func (kafkaTopics) DeletedRecords(ctx context.Context, job Job) (deleted int64, 
 	return deleted, err
 }
 
+func (kafkaTopics) StoredRecords(ctx context.Context, job Job) (stored int64, err error) {
+	ends, err := job.endOffsets(ctx)
+	ends.Each(func(o kadm.ListedOffset) { stored += o.Offset })
+	return stored, err
+}
+
 // endOffsets waits until every partition is served and returns its log end offset.
 func (j *Job) endOffsets(ctx context.Context) (ends kadm.ListedOffsets, err error) {
 	err = j.withAdmin(ctx, j.TotalPartitions(), func(ctx context.Context, admin *kadm.Client) error {
