@@ -1,6 +1,12 @@
 package broker
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"ringlog/broker/internal/node"
+	"ringlog/internal/base/logend"
+)
 
 // ListStableOffset is ListOffset for a read-committed consumer: the log ends at its last stable offset.
 func (b *Broker) ListStableOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
@@ -15,6 +21,19 @@ func (b *Broker) ListStableOffset(ctx context.Context, topic *Topic, partition, 
 		found = noOffset
 	}
 	return found, nil
+}
+
+// Blocker describes the transaction at the last stable offset of a partition that this broker leads. Only its
+// coordinator knows its id and timeout, so the timeout is the largest that a producer may have.
+func (b *Broker) Blocker(topic *Topic, partition int32, stable int64) logend.Blocker {
+	blocker := logend.Blocker{Topic: topic.Name, Partition: partition, Offset: stable,
+		Timeout: time.Duration(node.ConfigInteger(b.options.Defaults, "transaction.max.timeout.ms")) * time.Millisecond}
+	if log, err := b.leaderLog(topic, partition, LeaderEpochAny); err == nil {
+		if since := log.UnstableSince(); since != 0 {
+			blocker.Blocked = time.Duration(b.Now()-since) * time.Millisecond
+		}
+	}
+	return blocker
 }
 
 // StableBlockedMillis returns the longest time for which a transaction has been holding back a partition that this broker leads.

@@ -35,8 +35,8 @@ type Config struct {
 	ClientID string
 	// RetryTimeout bounds how long an operation is retried, unless its context ends first. Default 30 s.
 	RetryTimeout time.Duration
-	// ReadUncommitted also gives consumers the records of open and aborted transactions, and makes Latest() the high
-	// watermark instead of the last stable offset.
+	// ReadUncommitted also gives consumers the records of open and aborted transactions, and makes a start at
+	// Latest() the high watermark instead of the last stable offset.
 	ReadUncommitted bool
 	// ReadCommitted states the default. It cannot be combined with ReadUncommitted.
 	ReadCommitted bool

@@ -41,8 +41,9 @@ func (s *Consumer) publishPositions() {
 }
 
 // Lag returns, for each assigned partition whose position is known, how many offsets lie between the last record that
-// Poll has returned and Latest(). Any goroutine may call it, also during Poll. It asks the leaders, and if some fail,
-// it returns the other partitions together with the error. It leaves out deleted topics.
+// Poll has returned and the high watermark, so it is not 0 at an open transaction. Any goroutine may call it, also
+// during Poll. It asks the leaders, and if some fail, it returns the other partitions together with the error. It leaves
+// out deleted topics.
 func (s *Consumer) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
 	if s.ctx.Err() != nil {
 		return nil, ErrClosed
@@ -54,7 +55,7 @@ func (s *Consumer) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
 	}
 	err := s.client.retry(ctx, func(ctx context.Context) error {
 		view := s.client.metadata.current.Load()
-		return s.client.resolve(ctx, slices.DeleteFunc(slices.Clone(ends), func(c *cursor) bool { return view.topicByID(c.id.Topic) == nil }))
+		return s.client.resolveEnds(ctx, slices.DeleteFunc(slices.Clone(ends), func(c *cursor) bool { return view.topicByID(c.id.Topic) == nil }))
 	})
 	lag := make(map[TopicPartition]int64, len(positions))
 	for i, p := range positions {

@@ -30,7 +30,7 @@ const (
 // Earliest is the oldest retained record.
 func Earliest() Position { return Position{} }
 
-// Latest is the end of the partition: the next record to be committed.
+// Latest is the end of the partition. As a start, it is before the records of open transactions, so that none is missed.
 func Latest() Position { return Position{kind: atLatest} }
 
 // AtOffset is the record with that offset. Calls reject a negative one with ErrInvalidRequest.
@@ -59,11 +59,27 @@ func (p Position) timestamp() int64 {
 }
 
 // Offsets returns the offset of a position in every partition of a topic, indexed by partition.
+//
+// For Latest() that is the high watermark, and a time is looked up in all records below it. A consumer that reads up to
+// those offsets therefore waits for open transactions, and misses none of the committed records that follow them.
 func (c *Client) Offsets(ctx context.Context, topic string, at Position) ([]int64, error) {
 	if err := at.check(); err != nil {
 		return nil, err
 	}
-	return c.lookUp(ctx, topic, at, c.resolve)
+	return c.lookUp(ctx, topic, at, c.resolveEnds)
+}
+
+// resolveEnds is resolve for the positions at which reads end. See package logend.
+func (c *Client) resolveEnds(ctx context.Context, cursors []*cursor) error {
+	return c.resolveWith(ctx, wire.ReadUncommitted, cursors)
+}
+
+// StableOffsets returns the last stable offset of every partition of a topic: where its oldest open transaction begins,
+// or else its end. Consumers without ReadUncommitted cannot read further yet.
+func (c *Client) StableOffsets(ctx context.Context, topic string) ([]int64, error) {
+	return c.lookUp(ctx, topic, Latest(), func(ctx context.Context, cursors []*cursor) error {
+		return c.resolveWith(ctx, wire.ReadCommitted, cursors)
+	})
 }
 
 // CommittedOffsets returns a group's offset in every partition of a topic, or -1 where it has none.
@@ -132,7 +148,7 @@ func (c *Client) resolveBounds(ctx context.Context, logs []logBounds) error {
 	return c.retryWhileTopicsExist(ctx, starts, func(ctx context.Context, _ []*cursor) (first error) {
 		for _, all := range [][]*cursor{starts, ends} {
 			for cursors := range slices.Chunk(all, startPartitionsMax) {
-				first = cmp.Or(first, c.resolveWith(ctx, wire.ReadUncommitted, cursors))
+				first = cmp.Or(first, c.resolveEnds(ctx, cursors))
 			}
 		}
 		return first

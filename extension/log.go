@@ -32,7 +32,8 @@ type Log interface {
 	// index of such a cursor. It returns -1 if there is none after wait. It needs Read on each topic.
 	Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error)
 
-	// Offsets returns the ends of a partition's committed records: what Earliest and Latest stand for.
+	// Offsets returns the offsets between which lie all records of a partition that are committed at the time of the
+	// call. It waits for the open transactions below end, and fails with ErrUnavailable if one outlasts its timeout.
 	Offsets(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	// OffsetAt returns the offset of the first record with a timestamp at or after t, or the end of the partition.
 	OffsetAt(ctx context.Context, topic string, partition int32, t time.Time) (int64, error)
@@ -58,7 +59,8 @@ type Log interface {
 // AnyPartition lets Append choose the partition of each record.
 const AnyPartition int32 = -1
 
-// Offsets that stand for the ends of a partition.
+// Offsets that stand for the ends of a partition. Latest is before the records of open transactions, so that a reader
+// that starts there gets them.
 const (
 	Latest   int64 = -1
 	Earliest int64 = -2
@@ -84,8 +86,8 @@ type Position struct {
 	Offset    int64
 }
 
-// Cursor is the next offset to read in a partition of a topic. It may be Earliest. For the end, ask Offsets: a read
-// from Latest would miss the record that ended the wait.
+// Cursor is the next offset to read in a partition of a topic. It may be Earliest. For the end, take Next of a page
+// that was read from Latest before the wait: a later read from Latest would miss the record that ended it.
 type Cursor struct {
 	Topic     string
 	Partition int32
@@ -98,7 +100,8 @@ type ReadRequest struct {
 	Partition int32
 	// Offset is the first one to read, or Earliest or Latest.
 	Offset int64
-	// Wait is how long to wait if there are no records yet.
+	// Wait is how long to wait if there are no records yet. Without it, an empty page means the end of the partition,
+	// so a read that stands at an open transaction waits for it as Offsets does, unless Offset is Latest.
 	Wait time.Duration
 	// BytesMax bounds the page, which can always hold one record. The default and maximum is 1 MiB.
 	BytesMax int

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"ringlog/frontend/security"
 	"ringlog/internal/base/httpguard"
+	"ringlog/internal/base/logend"
 	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
@@ -138,9 +138,13 @@ func (e *exporter) run(ctx context.Context) error {
 	if e.exports.Add(1) > exportsMax {
 		return &failure{http.StatusTooManyRequests, "too many exports are running on this broker; try again"}
 	}
-	for partition := e.selected.First; partition <= e.selected.Last; partition++ {
-		if err := e.copyPartition(ctx, partition); err != nil {
-			return fmt.Errorf("exporting partition %d: %w", partition, cmp.Or(context.Cause(ctx), err))
+	ends, err := e.fixEnds()
+	if err != nil {
+		return err
+	}
+	for _, end := range ends {
+		if err := e.copyPartition(ctx, end.Partition, end.End); err != nil {
+			return fmt.Errorf("exporting partition %d: %w", end.Partition, err)
 		}
 	}
 	if name := typeErrorsHeader; e.typeErrors > 0 {
@@ -155,32 +159,66 @@ func (e *exporter) run(ctx context.Context) error {
 	return e.output.Flush()
 }
 
-// copyPartition stops at the end that the partition has at its first scan.
-func (e *exporter) copyPartition(ctx context.Context, partition int32) error {
-	for at, end := int64(unplaced), int64(math.MaxInt64); at < end; {
+// fixEnds returns the high watermarks of the selected partitions.
+func (e *exporter) fixEnds() ([]scanResult, error) {
+	var query scanRequest
+	for partition := e.selected.First; partition <= e.selected.Last; partition++ {
+		query.Parts = append(query.Parts, scanPart{Partition: partition, At: unplaced})
+	}
+	ends, err := e.scan(e.request, e.topic, query)
+	for _, end := range ends {
+		if end.Error != "" {
+			return nil, fmt.Errorf("exporting partition %d: %s", end.Partition, end.Error)
+		}
+	}
+	return ends, err
+}
+
+// copyPartition waits for the open transactions below end.
+func (e *exporter) copyPartition(ctx context.Context, partition int32, end int64) error {
+	var wait logend.Wait
+	for at, readable := int64(unplaced), int64(0); at < end; {
 		e.response.extendDeadline()
 		result, err := e.read(ctx, scanPart{Partition: partition, At: at})
 		if quota, is := errors.AsType[security.QuotaError](err); is && ctx.Err() == nil {
 			pacing.Sleep(ctx, min(quota.Pause+time.Millisecond, requestTimeout))
 			continue
 		} else if err != nil {
-			return err
+			return cmp.Or(context.Cause(ctx), err)
 		}
-		if at == unplaced {
-			end = result.End
-		} else if result.Start > at || result.End < end {
+		if at != unplaced && (result.Start > at || result.End < readable) || result.HighWatermark > 0 && result.HighWatermark < end {
 			return conflict("records from offset %d on were removed during the export", at)
 		}
 		for i := 0; i < len(result.Records) && result.Records[i].Offset < end; i++ {
 			if err := e.write(ctx, partition, &result.Records[i]); err != nil {
-				return err
+				return cmp.Or(context.Cause(ctx), err)
 			}
 		}
 		e.typeErrors += result.TypeErrors
 		e.request.results.release()
-		at = result.Next
+		at, readable = result.Next, min(result.End, end)
+		if at < end && at >= readable {
+			if err := e.awaitTransaction(ctx, &wait, partition, result); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
+}
+
+// awaitTransaction pauses for the transaction at which a scan has stopped, or fails with its name.
+func (e *exporter) awaitTransaction(ctx context.Context, wait *logend.Wait, partition int32, stopped *scanResult) error {
+	blocker := cmp.Or(stopped.Blocker, &logend.Blocker{Topic: e.topic.Name, Partition: partition, Offset: stopped.End}) // release 0.9.0 reports none
+	blockers := []logend.Blocker{wait.Observe(*blocker, time.Now())}
+	if deadline, _ := ctx.Deadline(); blockers[0].Err() == nil && time.Until(deadline) > requestTimeout {
+		pacing.Sleep(ctx, logend.PollInterval)
+		return nil
+	}
+	var cancel context.CancelFunc
+	e.request.ctx, cancel = context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	e.identify(e.request, blockers)
+	return conflict("%v", cmp.Or(blockers[0].Err(), fmt.Errorf("an export may take %v, and %v has not ended", exportTime, blockers[0])))
 }
 
 // read authorizes each scan anew, and finds the current leader.

@@ -138,6 +138,8 @@ type recordRow struct {
 	Error       string      `json:"error,omitempty"`
 	// Transaction is set where uncommitted records are included.
 	Transaction txnOutcome `json:"transaction,omitempty"`
+	// Late says that a list reached the record after older ones, because an open transaction held it back.
+	Late bool `json:"-"`
 }
 
 type headerRow struct {
@@ -150,7 +152,7 @@ func (p *presenter) row(partition int32, r *scannedRecord) recordRow {
 	if summary == nil {
 		summary = p.summary(r.headerSource(), r.Key, r.Value)
 	}
-	row := recordRow{partition, r.Offset, r.Timestamp, *summary, []headerRow{}, r.HeaderCount, r.Error, ""}
+	row := recordRow{partition, r.Offset, r.Timestamp, *summary, []headerRow{}, r.HeaderCount, r.Error, "", false}
 	for _, h := range r.Headers {
 		row.Headers = append(row.Headers, headerRow{p.highlight(search.HeaderNamePart, decode(p.ctx, nil, nil, h[0], search.Text), headerBytesMax, false),
 			p.highlight(search.HeaderValuePart, decodeHeader(h[1]), headerBytesMax, false)})

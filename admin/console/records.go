@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
 )
@@ -38,6 +39,8 @@ type recordList struct {
 	Errors       map[int32]string `json:"errors,omitempty"`
 	// Stalled says that the cursor cannot advance until a partition in Errors recovers.
 	Stalled bool `json:"stalled,omitempty"`
+	// OpenTransactions hold back records that the cursor has yet to cover.
+	OpenTransactions []logend.Blocker `json:"open_transactions,omitempty"`
 	// Unexamined counts the records of which it is unknown whether they match.
 	Unexamined       int64  `json:"unexamined"`
 	UnexaminedReason string `json:"unexamined_reason,omitempty"`
@@ -58,6 +61,9 @@ type recordList struct {
 	Searching bool           `json:"-"`
 	// firstSetOnly says that the request has the parameters with which earlier releases read only the first set.
 	firstSetOnly bool
+	// held has a range for each partition of the response. onlyWaits says that the cursor has no readable record left.
+	held      []heldRange
+	onlyWaits bool
 }
 
 // records lists the newest records first, or with from the oldest first. Without a topic it is empty.
@@ -100,9 +106,12 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	}
 	merge(results, scan.Backward, scan.Limit, func(partition int32, found *scannedRecord) {
 		list.Totals.count(found)
-		visit(presenter.row(partition, found), found)
+		row := presenter.row(partition, found)
+		row.Late = scan.Backward && list.held[partition-list.First].floor(0) > 0
+		visit(row, found)
 	})
 	list.finish(&scan, results, r.text("since") != "")
+	c.reportBlockers(r, list)
 	return list, nil
 }
 
@@ -130,7 +139,7 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 		scan.Backward, scan.Budget = true, tailBytesMax
 	}
 	for i := range cursor {
-		scan.Parts = append(scan.Parts, scanPart{l.First + int32(i), cursor[i], since[i]})
+		scan.Parts = append(scan.Parts, scanPart{Partition: l.First + int32(i), At: cursor[i], Floor: l.held[i].floor(since[i])})
 	}
 	scan.Limit, l.Limit, l.Backward = int(limit), int(limit), scan.Backward
 	return scan, nil

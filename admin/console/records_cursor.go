@@ -77,8 +77,9 @@ func (l *recordList) openCursors(cursorText, sinceText string, wholeTopic bool) 
 	if added := count - 1 - strings.Count(sinceText, cursorSeparator); wholeTopic && sinceText != "" && added > 0 {
 		sinceText += strings.Repeat(cursorSeparator+"0", added)
 	}
-	cursor, badCursor := parseCursor(strings.TrimPrefix(cursorText, l.setPrefix()), count)
-	since, badSince := parseCursor(strings.TrimPrefix(sinceText, l.setPrefix()), count)
+	cursor, held, badCursor := parseCursor(strings.TrimPrefix(cursorText, l.setPrefix()), count)
+	since, _, badSince := parseCursor(strings.TrimPrefix(sinceText, l.setPrefix()), count)
+	l.held = held
 	return cursor, since, cmp.Or(badCursor, badSince)
 }
 
@@ -89,49 +90,57 @@ func (l *recordList) setPrefix() string {
 	return fmt.Sprint(l.First, setSeparator)
 }
 
-func parseCursor(text string, count int) ([]int64, error) {
+func parseCursor(text string, count int) (offsets []int64, held []heldRange, err error) {
 	if text == "" {
-		return slices.Repeat([]int64{unplaced}, count), nil
+		return slices.Repeat([]int64{unplaced}, count), make([]heldRange, count), nil
 	}
-	var offsets []int64
 	for field := range strings.SplitSeq(text, cursorSeparator) {
-		offset, err := strconv.ParseInt(field, 10, 64)
-		if err != nil || offset < unplaced {
-			return nil, invalid("the cursor is malformed")
+		var numbers [3]int64
+		for i, number := range strings.SplitN(field, heldSeparator, len(numbers)) {
+			if numbers[i], err = strconv.ParseInt(number, 10, 64); err != nil || numbers[i] < unplaced {
+				return nil, nil, invalid("the cursor is malformed")
+			}
 		}
-		offsets = append(offsets, offset)
+		offsets, held = append(offsets, numbers[0]), append(held, heldRange{max(numbers[1], 0), max(numbers[2], 0)})
 	}
 	if len(offsets) != count {
-		return nil, errOtherPartitions
+		return nil, nil, errOtherPartitions
 	}
-	return offsets, nil
+	return offsets, held, nil
 }
 
 // finish sets the cursors and the progress. A partition that failed keeps its place, so Cursor cannot end without it.
 // ScriptCursor waits only for a partition that is known to have records left.
 func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing bool) {
 	var cursor, tail []string
-	var remaining, stored int64
+	var remaining, unreadable, stored int64
 	more := false
 	for i, r := range results {
-		floor, end := scan.Parts[i].Floor, r.End
+		floor, end, held := scan.Parts[i].Floor, r.End, &l.held[i]
+		if r.Error == "" && !tailing {
+			if held.advance(scan.Parts[i], &r, scan.Backward) {
+				l.OpenTransactions, unreadable = append(l.OpenTransactions, *r.Blocker), unreadable+held.to-r.End
+			}
+			floor = held.floor(floor)
+		}
 		if l.account(&r); r.Error != "" {
 			l.Errors[r.Partition], end = r.Error, floor
 		} else {
 			left := r.remaining(scan.Backward, floor)
-			if remaining, stored = remaining+left, stored+r.End-r.Start; tailing && floor != unplaced {
+			if remaining, stored = remaining+left, stored+r.end()-r.Start; tailing && floor != unplaced {
 				l.Skipped += left
 			}
 		}
 		more = more || r.Next != unplaced && r.remaining(scan.Backward, floor) > 0
-		cursor, tail = append(cursor, strconv.FormatInt(r.Next, 10)), append(tail, strconv.FormatInt(end, 10))
+		cursor, tail = append(cursor, held.cursor(r.Next)), append(tail, strconv.FormatInt(end, 10))
 	}
-	done := float64(len(results)-len(l.Errors)) * (1 - float64(remaining)/float64(max(stored, 1)))
+	done := float64(len(results)-len(l.Errors)) * (1 - float64(remaining+unreadable)/float64(max(stored, 1)))
 	l.Progress = (float64(l.First-l.Selected.First) + done) / float64(l.Selected.Last-l.Selected.First+1)
 	switch l.Tail = l.setPrefix() + strings.Join(tail, cursorSeparator); {
 	case tailing:
-	case remaining > 0 || len(l.Errors) > 0:
-		l.Cursor, l.Stalled = l.setPrefix()+strings.Join(cursor, cursorSeparator), remaining == 0
+	case remaining > 0 || len(l.Errors) > 0 || len(l.OpenTransactions) > 0:
+		l.Cursor, l.onlyWaits = l.setPrefix()+strings.Join(cursor, cursorSeparator), remaining == 0
+		l.Stalled, more = remaining == 0 && len(l.OpenTransactions) == 0, more || len(l.OpenTransactions) > 0
 	case l.Last < l.Selected.Last:
 		l.Cursor, more = fmt.Sprint(l.Last+1, setSeparator), !l.firstSetOnly || l.First > 0
 	}

@@ -59,6 +59,8 @@ func (l *recordList) HasGaps() bool {
 // State describes a search that is not running.
 func (l *recordList) State() status {
 	switch {
+	case l.onlyWaits && !l.Stalled:
+		return status{"waiting", neutral}
 	case l.Cursor != "" && !l.Stalled:
 		return status{"paused", neutral}
 	case l.HasGaps():

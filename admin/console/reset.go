@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ringlog/group/offsetreset"
+	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
 )
@@ -23,9 +24,10 @@ type resetPreview struct {
 	Members int        `json:"members"`
 	Rows    []resetRow `json:"partitions"`
 	Count   int        `json:"partition_count"`
-	// Replayed and Skipped are how many offsets the group will read again, and never.
+	// Replayed and Skipped are how many records the group will read again, and never. UpTo makes them upper bounds.
 	Replayed int64 `json:"replayed"`
 	Skipped  int64 `json:"skipped"`
+	UpTo     bool  `json:"up_to,omitempty"`
 	// Offsets is the parameter that applies exactly this preview: topic:partition:offset, separated by blanks.
 	Offsets string `json:"offsets"`
 	// Plan is the parameter that makes the change fail if it would differ from this preview.
@@ -92,9 +94,19 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 	if err != nil {
 		return nil, err
 	}
+	passed, err := scannedLogs{c, r}.countPassed(plan.Rows)
+	if err != nil {
+		return nil, err
+	}
 	var offsets []string
 	for _, planned := range plan.Rows {
-		row := resetRow{planned, max(0, -planned.Moved()), max(0, planned.Moved()), planned.Latest - planned.To}
+		row, walked := resetRow{Row: planned, Lag: planned.Latest - planned.To}, passed[planned.Topic][planned.Partition]
+		if planned.To < planned.Passed().From {
+			row.Replayed = walked.Records
+		} else {
+			row.Skipped = walked.Records
+		}
+		p.UpTo = p.UpTo || walked.Estimated
 		p.Replayed, p.Skipped, offsets = p.Replayed+row.Replayed, p.Skipped+row.Skipped, append(offsets, fmt.Sprintf("%s:%d:%d", row.Topic, row.Partition, row.To))
 		if len(p.Rows) < resetRowsMax {
 			p.Rows = append(p.Rows, row)
@@ -147,6 +159,7 @@ func (c *Console) planReset(r *request, request offsetreset.Request) (plan *offs
 			group.Add(o.Topic, o.Partition, o.Offset)
 		}
 	}
+	request.Walk = scannedLogs{c, r}.walk
 	switch plan, err = offsetreset.New(r.ctx, scannedLogs{c, r}, group, request); {
 	case errors.As(err, new(offsetreset.NoPartition)):
 		err = notFound("%v", err)
@@ -182,7 +195,10 @@ func (s scannedLogs) Describe(_ context.Context, name string, partitions []int32
 	if err != nil {
 		return nil, err
 	}
-	scan := scanRequest{From: to}
+	var scan scanRequest
+	if to.Kind == seek.Time { // the plan places the others
+		scan.From = to
+	}
 	for _, partition := range partitions {
 		if int(partition) >= len(topic.Partitions) {
 			return nil, conflict("topic %s was deleted and created again", name)
@@ -197,6 +213,48 @@ func (s scannedLogs) Describe(_ context.Context, name string, partitions []int32
 		logs = append(logs, offsetreset.Log{Start: result.Start, End: result.End, ByTime: result.Next})
 	}
 	return logs, err
+}
+
+// walk implements offsetreset.Walker.
+func (s scannedLogs) walk(_ context.Context, name string, walks map[int32]logend.Walk) (map[int32]logend.Walked, error) {
+	topic, err := s.c.findTopic(name)
+	if err != nil {
+		return nil, err
+	}
+	scan, walked := scanRequest{Committed: true}, map[int32]logend.Walked{}
+	mayRead := s.r.Allows(meta.OpRead, meta.ACLTopic, name)
+	for partition, walk := range walks {
+		walked[partition] = walk.Estimate()
+		if mayRead && walked[partition].Estimated && int(partition) < len(topic.Partitions) {
+			scan.Parts = append(scan.Parts, scanPart{Partition: partition, At: unplaced, Walk: &walk})
+		}
+	}
+	results, err := s.c.scan(s.r, topic.Topic, scan)
+	for _, result := range results {
+		if result.Walked != nil {
+			walked[result.Partition] = *result.Walked
+		}
+	}
+	return walked, err
+}
+
+// countPassed counts the records that a reset passes, by topic and partition. It estimates them once its time is up.
+func (s scannedLogs) countPassed(rows []offsetreset.Row) (passed map[string]map[int32]logend.Walked, err error) {
+	walks := map[string]map[int32]logend.Walk{}
+	passed = map[string]map[int32]logend.Walked{}
+	for _, row := range rows {
+		if walks[row.Topic] == nil {
+			walks[row.Topic], passed[row.Topic] = map[int32]logend.Walk{}, map[int32]logend.Walked{}
+		}
+		walks[row.Topic][row.Partition], passed[row.Topic][row.Partition] = row.Passed(), row.Passed().Estimate()
+	}
+	until := time.Now().Add(countTime)
+	for topic := range walks {
+		if err == nil && time.Now().Before(until) {
+			passed[topic], err = s.walk(s.r.ctx, topic, walks[topic])
+		}
+	}
+	return passed, err
 }
 
 // parseOffset reads topic:partition:offset.

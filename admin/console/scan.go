@@ -14,6 +14,7 @@ import (
 	"ringlog/broker/admission"
 	"ringlog/engine"
 	"ringlog/frontend/security"
+	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
 	"ringlog/record"
@@ -68,11 +69,17 @@ type scanPart struct {
 	At int64
 	// Floor ends a backward scan.
 	Floor int64
+	// Walk asks to count records. Releases up to 0.9.0 ignore it.
+	Walk *logend.Walk `json:",omitempty"`
 }
 
 type scanResult struct {
 	Partition  int32
 	Start, End int64
+	// Blocker is set if an open transaction makes End lower than HighWatermark. Releases up to 0.9.0 omit both.
+	HighWatermark int64           `json:",omitempty"`
+	Blocker       *logend.Blocker `json:",omitempty"`
+	Walked        *logend.Walked  `json:",omitempty"`
 	// Records are in the order of the scan, and Next is the At that continues after them.
 	Records []scannedRecord
 	Next    int64
@@ -238,7 +245,7 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout*3/4)
 	defer cancel()
-	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}, yielder: new(yielder)}
+	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}, yielder: new(yielder), countUntil: time.Now().Add(countTime)}
 	if g := c.Gateway(); g != nil {
 		shared.memory.memory = g.Memory
 	}
@@ -269,6 +276,8 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 		shared.result = &results[i]
 		if err := shared.place(ctx, b, topic); err != nil {
 			results[i].Error = err.Error()
+		} else if part.Walk != nil {
+			results[i].Walked = new(shared.count(ctx, b, topic, *part.Walk))
 		} else if results[i].remaining(q.Backward, part.Floor) > 0 {
 			unfinished = append(unfinished, i)
 		}
@@ -301,43 +310,6 @@ func (r *scanResult) remaining(backward bool, floor int64) int64 {
 		return max(0, r.Next-max(floor, r.Start))
 	}
 	return max(0, r.End-r.Next)
-}
-
-// place finds the ends of the log and where the scan starts.
-func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Topic) (err error) {
-	list := func(timestamp int64) int64 {
-		find := b.ListOffset
-		if s.Committed {
-			find = b.ListStableOffset
-		}
-		found, failed := find(ctx, topic, s.result.Partition, broker.LeaderEpochAny, timestamp)
-		if err == nil {
-			err = failed
-		}
-		return found.Offset
-	}
-	end, at := list(broker.TimestampLatest), s.result.Next
-	if err != nil {
-		return err
-	}
-	usage, _ := topic.Usage(s.result.Partition)
-	start, byTime := min(b.LogStart(topic, s.result.Partition, usage.Start), end), end
-	switch {
-	case at != unplaced:
-	case s.Backward:
-		at = end
-	case s.From.Kind == seek.Time:
-		if found := list(max(s.From.At.UnixMilli(), 0)); found >= 0 {
-			byTime = found
-		}
-		fallthrough
-	default:
-		at = s.From.Offset(start, end, byTime)
-	}
-	if err == nil {
-		s.result.Start, s.result.End, s.result.Next = start, end, min(max(at, start), end)
-	}
-	return err
 }
 
 func appendTimes(ctx context.Context, b *broker.Broker, topic *broker.Topic, partition int32, offset int64) [2]int64 {

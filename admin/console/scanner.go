@@ -15,13 +15,15 @@ type scanner struct {
 	*scanRequest
 	result *scanResult
 	// read visits at least one batch: that with offset, or after compaction a later one.
-	read    func(offset int64, visit batchVisitor) error
-	budget  int
-	until   time.Time
-	reader  record.Reader
-	kept    int // bytes of the records to return
-	memory  scanMemory
-	yielder *yielder
+	read   func(offset int64, visit batchVisitor) error
+	budget int
+	until  time.Time
+	// countUntil is when a request stops counting records.
+	countUntil time.Time
+	reader     record.Reader
+	kept       int // bytes of the records to return
+	memory     scanMemory
+	yielder    *yielder
 	// stopped ends the scan at stoppedAt, a record for which there was no memory or no time.
 	stopped   error
 	stoppedAt int64

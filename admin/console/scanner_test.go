@@ -93,7 +93,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 				}
 			}
 			merge(results, q.Backward, q.Limit, func(partition int32, r *scannedRecord) { got[partition] = append(got[partition], r.Offset) })
-			list := recordList{}
+			list := recordList{held: make([]heldRange, 2)}
 			q.Parts = make([]scanPart, 2)
 			list.finish(&q, results, false)
 			more, unexamined, typeErrors = list.Cursor != "", unexamined+list.Unexamined, typeErrors+list.TypeErrors

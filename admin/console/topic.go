@@ -74,7 +74,7 @@ func (c *Console) topic(r *request) (*topicDetail, error) {
 	if calls.Wait(); err != nil {
 		return nil, err
 	}
-	d.Summary, d.GroupCount, d.Groups = newTopicRow(r.image, topic.Topic, usage[topic.Name]), len(d.Groups), d.Groups[:min(len(d.Groups), topicGroupsMax)]
+	d.Summary, d.GroupCount, d.Groups = c.newTopicRow(r.image, topic.Topic, usage[topic.Name]), len(d.Groups), d.Groups[:min(len(d.Groups), topicGroupsMax)]
 	rows, busiest, total := make([]partitionRow, len(topic.Partitions)), 0, 0.0
 	for i := range rows {
 		p := &topic.Partitions[i]

@@ -12,6 +12,7 @@ type topicRow struct {
 	Internal   bool   `json:"internal"`
 	Tiered     bool   `json:"tiered"`
 	Mirrored   bool   `json:"mirrored"`
+	Compacted  bool   `json:"compacted"`
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replication_factor"`
 	// Status is that of the worst partition.
@@ -19,9 +20,9 @@ type topicRow struct {
 	clusterview.Topic
 }
 
-func newTopicRow(image *meta.Image, topic *meta.Topic, usage clusterview.Topic) topicRow {
+func (c *Console) newTopicRow(image *meta.Image, topic *meta.Topic, usage clusterview.Topic) topicRow {
 	row := topicRow{Name: topic.Name, Internal: topic.Internal, Tiered: topic.Tiered(), Mirrored: topic.ReadOnly(), Partitions: len(topic.Partitions), Replicas: topic.ReplicationFactor(),
-		Status: inSync, Topic: usage}
+		Compacted: c.Broker().Defaults().Topic(topic).Compact, Status: inSync, Topic: usage}
 	for i := range topic.Partitions {
 		if s := partitionStatus(image, &topic.Partitions[i]); s.rank() < row.Status.rank() {
 			row.Status = s
@@ -37,7 +38,7 @@ func (c *Console) topicRows(r *request) []topicRow {
 	rows := make([]topicRow, 0, r.image.TopicCount())
 	for topic := range r.image.Topics() {
 		if r.seesTopic(topic.Name) {
-			rows = append(rows, newTopicRow(r.image, topic, usage[topic.Name]))
+			rows = append(rows, c.newTopicRow(r.image, topic, usage[topic.Name]))
 		}
 	}
 	return rows

@@ -46,8 +46,9 @@ topic is deleted, it exits with 4; a queue warns and waits for the topic.
 
 ` + positionHelp + `
 
-Aborted transactions are left out, and the end is the start of the oldest open
-transaction, unless --isolation is read_uncommitted.
+The end is fixed when consume starts. Unless --isolation is read_uncommitted, it
+leaves out aborted transactions and waits for the open ones below the end. It
+fails if one outlasts its timeout. It also waits for a time in the future.
 
 With --group it joins a consumer group, resumes at the committed offsets and
 commits what it has printed. --from then applies only to partitions without an
@@ -108,7 +109,7 @@ for --group, --isolation and --from.
 }
 
 func (app *application) consume(ctx context.Context, topics []string, f consumeFlags) error {
-	from, until, err := app.consumeRange(f, time.Now())
+	from, until, err := app.consumeRange(f)
 	if err != nil {
 		return err
 	}

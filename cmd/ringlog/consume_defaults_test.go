@@ -129,12 +129,9 @@ func consumeHidesTransactions(s consumeSite) {
 	end := s.begin("open")
 	s.run(exitOK, "later\n", "produce TOPIC -p 0")
 
-	output, note := s.run(exitOK, "", "consume TOPIC -u end")
-	expect(s.t, "committed records", output, "kept\n")
-	requireAll(s.t, note, "open transaction in partition 0")
-	s.expect("consume TOPIC -u end --search aborted", "")
-	s.expect("consume TOPIC -u end -f -2", "kept\n")
-	s.expect("consume TOPIC -u end -p 0 -f 4", "") // within the log, but after the open transaction
+	s.expect("consume TOPIC -u end -n 1", "kept\n") // needs nothing after the open transaction
+	s.expect("consume TOPIC -u 3 -p 0 --search aborted", "")
+	s.expect("consume TOPIC -f end -u end", "")
 	s.expect("consume TOPIC -u end --isolation read_uncommitted", "aborted\nkept\nopen\nlater\n")
 	end(kgo.TryCommit)
 	s.expect("consume TOPIC -g TOPIC -n 3", "kept\nopen\nlater\n")
@@ -201,9 +198,10 @@ func consumeAppliesClientFile(s consumeSite) {
 	s.check(os.WriteFile(path, []byte(text), 0o600))
 	s.run(exitOK, "old\n", "produce TOPIC -p 0 --command-config "+path)
 	s.expect("consume TOPIC -u end --command-config "+path, "")
-	s.begin("open")
+	end := s.begin("open")
 	s.expect("consume TOPIC -u end --command-config "+path, "open\n")
 	s.expect("consume TOPIC -u end --command-config "+path, "")
 	s.expect("consume TOPIC -u end -X group.id= -f start --command-config "+path, "old\nopen\n")
+	end(kgo.TryAbort)
 	s.expect("consume TOPIC -u end --group= -X auto.offset.reset=earliest --isolation read_committed --command-config "+path, "old\n")
 }

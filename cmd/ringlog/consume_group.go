@@ -66,7 +66,7 @@ func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Po
 		return err
 	}
 	defer c.client.CloseAllowingRebalance()
-	return c.printAll(ctx)
+	return c.printAll(ctx, topics)
 }
 
 // commitStarts commits the start of each partition without an offset. It reports false if the group has members.

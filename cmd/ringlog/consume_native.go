@@ -12,15 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
 )
+
+const pollRecordsMax = 10_000
 
 // nativeConsume is `ringlog consume --protocol native`.
 type nativeConsume struct {
 	*consumeRun
 	topics  []string
 	cluster *client.Client
-	// uncommitted looks up offsets regardless of open transactions.
+	// uncommitted reads regardless of open transactions.
 	uncommitted *client.Client
 	consumer    *client.Consumer
 	// converted holds the records of the current poll.
@@ -42,7 +45,10 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 		return err
 	}
 	defer n.uncommitted.Close()
-	c.spans = map[topicPartition]*span{}
+	c.spans, c.ends = map[topicPartition]*span{}, &n
+	if until, err = c.awaitStart(ctx, from, until); err != nil {
+		return err
+	}
 	for _, topic := range topics {
 		if err := n.addTopic(ctx, topic, from, until); err != nil {
 			return err
@@ -64,9 +70,9 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 	if err == nil && c.finished() {
 		return c.checkStartStored(stored, from)
 	}
-	for err == nil && !c.finished() {
+	for c.checkedAt = time.Now(); err == nil && !c.finished(); {
 		if err = n.step(ctx); err == nil && !c.finished() {
-			err = cmp.Or(ctx.Err(), c.checkDeleted(), n.confirmEnds(ctx))
+			err = cmp.Or(ctx.Err(), c.checkDeleted(), n.confirmEnds(ctx), c.checkEnds(ctx, topics))
 		}
 	}
 	if _, explained := errors.AsType[*failure](err); err != nil && !explained {
@@ -75,26 +81,26 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 	return err
 }
 
-func (n *nativeConsume) addTopic(ctx context.Context, topic string, from, until seek.Position) error {
+func (n *nativeConsume) spansOf(ctx context.Context, topic string, from, until seek.Position) (map[int32]*span, error) {
 	info, err := n.cluster.DescribeTopic(ctx, topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var partitions []int32
 	for i := range int32(info.Partitions) {
 		partitions = append(partitions, i)
 	}
 	unknownEnd := false
-	spans, err := placeSpans(topic, partitions, n.partitions, from, until, n.isolation, func(_ []int32, p seek.Position, isolation string) (map[int32]int64, error) {
+	return placeSpans(topic, partitions, n.partitions, from, until, n.isolation, func(_ []int32, p seek.Position, isolation string) (map[int32]int64, error) {
 		if p.Kind == seek.End && unknownEnd {
 			return nil, nil
 		}
-		cluster := n.uncommitted
 		if isolation == readCommitted {
-			cluster = n.cluster
+			stable, err := n.cluster.StableOffsets(ctx, topic)
+			return offsetsByPartition(stable), err
 		}
 		at := map[seek.Kind]client.Position{seek.Beginning: client.Earliest(), seek.End: client.Latest(), seek.Time: client.AtTime(p.At)}
-		offsets, err := cluster.Offsets(ctx, topic, at[p.Kind])
+		offsets, err := n.cluster.Offsets(ctx, topic, at[p.Kind])
 		canReadWithoutEnd := isFixed(from) && (isFixed(until) || until.Kind == seek.End)
 		if p.Kind == seek.End && errors.Is(err, client.ErrTimeout) && canReadWithoutEnd {
 			if until.Kind == seek.End {
@@ -105,8 +111,54 @@ func (n *nativeConsume) addTopic(ctx context.Context, topic string, from, until 
 		}
 		return offsetsByPartition(offsets), err
 	})
-	n.addSpans(topic, spans, until)
-	return err
+}
+
+func (n *nativeConsume) stable(ctx context.Context, topic string) map[int32]int64 {
+	stable, _ := n.cluster.StableOffsets(ctx, topic) // the poll reports an outage
+	return offsetsByPartition(stable)
+}
+
+// identify does nothing, because the native protocol does not describe the transactions of others.
+func (n *nativeConsume) identify(context.Context, *logend.Blocker) {}
+
+func (n *nativeConsume) walk(ctx context.Context, topic string, walks map[int32]logend.Walk) (map[int32]logend.Walked, error) {
+	var stable map[int32]int64
+	if n.isolation == readCommitted {
+		stable = n.stable(ctx, topic)
+	}
+	return walkPartitions(ctx, walks, stable, func(partition int32) logend.Reader {
+		return func(ctx context.Context, from int64, committed bool) (logend.Page, error) {
+			cluster := n.uncommitted
+			if committed {
+				cluster = n.cluster
+			}
+			ctx, cancel := context.WithTimeout(ctx, n.app.timeout)
+			defer cancel()
+			return readPage(ctx, cluster, client.TopicPartition{Topic: topic, Partition: partition}, from)
+		}
+	})
+}
+
+// readPage polls until a consumer has advanced. A poll does not return for offsets without a record, so each is short.
+func readPage(ctx context.Context, cluster *client.Client, at client.TopicPartition, from int64) (page logend.Page, err error) {
+	consumer, err := cluster.NewConsumer(ctx, client.ConsumerConfig{MaxPollRecords: pollRecordsMax, Partitions: map[client.TopicPartition]client.Position{at: client.AtOffset(from)}})
+	if err != nil {
+		return page, err
+	}
+	defer consumer.Close(ctx)
+	for page.Next <= from && ctx.Err() == nil {
+		polling, cancel := context.WithTimeout(ctx, refusalPause)
+		records, err := consumer.Poll(polling)
+		cancel()
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			return page, err
+		}
+		for _, r := range records {
+			page.Add(r.Offset, r.Offset+1)
+		}
+		page.Next = consumer.Offsets()[at]
+	}
+	return page, ctx.Err()
 }
 
 func offsetsByPartition(offsets []int64) map[int32]int64 {
@@ -118,11 +170,11 @@ func offsetsByPartition(offsets []int64) map[int32]int64 {
 }
 
 func (n *nativeConsume) config() client.ConsumerConfig {
-	config := client.ConsumerConfig{Group: n.group, ManualCommit: true, ReuseRecords: true, MaxPollRecords: 10_000, Partitions: map[client.TopicPartition]client.Position{}}
+	config := client.ConsumerConfig{Group: n.group, ManualCommit: true, ReuseRecords: true, MaxPollRecords: pollRecordsMax, Partitions: map[client.TopicPartition]client.Position{}}
 	if n.pipe != nil { // the pipe has its own timeout, and a slow reader may need long for one poll
 		config.MaxPollInterval = math.MaxInt64
 	}
-	if n.group != "" || n.until == "" && len(n.partitions) == 0 {
+	if n.group != "" || n.follows() && len(n.partitions) == 0 {
 		config.Topics = n.topics
 	}
 	for at, span := range n.spans {
@@ -173,19 +225,12 @@ func (n *nativeConsume) takeRecords(polled []client.Record) []*kgo.Record {
 	}
 	records := make([]*kgo.Record, 0, len(polled))
 	for i, r := range polled {
-		if span := n.spanOf(topicPartition{r.Topic, r.Partition}); span != nil && r.Offset < span.end {
+		at := topicPartition{r.Topic, r.Partition}
+		if span := n.spanOf(at); span != nil && n.includes(at, span, r.Offset, r.Timestamp) {
 			records = append(records, toKafkaRecord(r, &n.converted[i]))
 		}
 	}
 	return records
-}
-
-// spanOf returns nil for a partition that is finished. It adds one that was created while following a topic.
-func (n *nativeConsume) spanOf(at topicPartition) *span {
-	if n.until == "" && n.spans[at] == nil {
-		n.spans[at] = &span{end: math.MaxInt64}
-	}
-	return n.spans[at]
 }
 
 // toKafkaRecord fills and returns out, whose memory it reuses.

@@ -63,7 +63,7 @@ func (n *nativeConsume) skipCommitted(ctx context.Context) (stored bool, err err
 		stored = stored && commit >= 0
 		return commit
 	}, func(topic string) map[int32]int64 {
-		ends, _ := n.uncommitted.Offsets(ctx, topic, client.Latest()) // an end that is unknown proves nothing
+		ends, _ := n.cluster.Offsets(ctx, topic, client.Latest()) // an end that is unknown proves nothing
 		return offsetsByPartition(ends)
 	})
 	return stored, err

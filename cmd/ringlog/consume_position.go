@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,7 @@ import (
 	"ringlog/internal/base/seek"
 )
 
-const positionHelp = `A position is start, end, an offset, -N (N offsets before the end), a duration
+const positionHelp = `A position is start, end, an offset, -N (N records before the end), a duration
 ago (90s, 7d), a date or time (2026-05-01, 2026-05-01T12:00:00+02:00; UTC without
 a zone), or @ and an epoch time in seconds or milliseconds.`
 
@@ -31,7 +30,7 @@ func (app *application) position(flag, text string) (seek.Position, error) {
 }
 
 // consumeRange parses --from and --until. It warns of positions that select other records than they seem to.
-func (app *application) consumeRange(f consumeFlags, now time.Time) (from, until seek.Position, err error) {
+func (app *application) consumeRange(f consumeFlags) (from, until seek.Position, err error) {
 	if strings.Contains(f.from, "%") {
 		return from, until, usageErrorf("--from %q is not a position: -f is short for --from; for a template, use --format", f.from)
 	}
@@ -43,13 +42,6 @@ func (app *application) consumeRange(f consumeFlags, now time.Time) (from, until
 		if until, err = app.position("--until", f.until); err != nil {
 			return from, until, withKcatHint(err, f.until)
 		}
-	}
-	const future = "warning: %s %s is in the future, and consume does not wait for it; a time without a zone is UTC\n"
-	if from.InFuture(now) {
-		fmt.Fprintf(app.errorOutput, future, "--from", f.from)
-	}
-	if until.InFuture(now) {
-		fmt.Fprintf(app.errorOutput, future, "--until", f.until)
 	}
 	if isAfter(from, until) && f.group == "" {
 		fmt.Fprintf(app.errorOutput, "warning: --from %s is after --until %s, so no record is printed\n", f.from, f.until)
@@ -84,8 +76,10 @@ func isAfter(a, b seek.Position) bool {
 type span struct {
 	next, end        int64
 	logStart, logEnd int64 // when the span was resolved
-	// stableEnd is what the position "end" means: logEnd, or the first offset of an open transaction that is hidden.
+	// stableEnd is how far the log is known to be readable: logEnd, or the first offset of an open transaction.
 	stableEnd int64
+	// checked is next at the last check for open transactions.
+	checked int64
 }
 
 // resolveSpans asks the broker what two positions mean in each partition.
@@ -135,7 +129,7 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 	starts := look(seek.Position{Kind: seek.Beginning}, readUncommitted, true)
 	ends := look(seek.Position{Kind: seek.End}, readUncommitted, true)
 	// After the ends, so that only an open transaction makes these lower.
-	stableEnds := look(seek.Position{Kind: seek.End}, readCommitted, isolation == readCommitted && (isFromEnd(from) || isFromEnd(until)))
+	stableEnds := look(seek.Position{Kind: seek.End}, readCommitted, isolation == readCommitted && (from.Kind == seek.End || from.Kind == seek.Last || until.Kind != seek.Never))
 	fromTimes := look(from, readUncommitted, from.Kind == seek.Time)
 	untilTimes := look(until, readUncommitted, until.Kind == seek.Time)
 	if err != nil {
@@ -149,7 +143,11 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 			stable = end
 		}
 		end = max(end, stable)
-		s := &span{from.Offset(start, stable, fromTimes[partition]), until.Offset(start, stable, untilTimes[partition]), start, end, stable}
+		s := &span{next: from.Offset(start, stable, fromTimes[partition]), end: until.Offset(start, end, untilTimes[partition]),
+			logStart: start, logEnd: end, stableEnd: stable}
+		if from.Kind == seek.End && until.Kind == seek.End { // a start at the end is before open transactions, so that none is missed
+			s.end = s.next
+		}
 		spans[partition] = s
 		if from.Kind == seek.Offset && (s.next < start || s.next > end) {
 			holds := fmt.Sprintf("it holds %d to %d", start, end-1)
@@ -163,21 +161,16 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 	return spans, nil
 }
 
-func isFromEnd(p seek.Position) bool { return p.Kind == seek.End || p.Kind == seek.Last }
-
-// addSpans adds the spans of a topic. Unless the user chose the isolation, it says where an open transaction ends them early.
-func (c *consumeRun) addSpans(topic string, spans map[int32]*span, until seek.Position) {
-	var blocked []int32
+// addTopic adds the spans of a topic.
+func (c *consumeRun) addTopic(ctx context.Context, topic string, from, until seek.Position) error {
+	spans, err := c.ends.spansOf(ctx, topic, from, until)
+	if err != nil {
+		return err
+	}
 	for partition, span := range spans {
 		c.spans[topicPartition{topic, partition}] = span
-		if span.stableEnd < span.logEnd && span.logEnd != math.MaxInt64 {
-			blocked = append(blocked, partition)
-		}
 	}
-	if len(blocked) > 0 && isFromEnd(until) && !c.isolationGiven {
-		slices.Sort(blocked)
-		fmt.Fprintf(c.app.errorOutput, "note: topic %s ends at an open transaction in partition %s; for later records, use --isolation read_uncommitted\n", topic, joinNumbers(blocked))
-	}
+	return c.placeLast(ctx, topic, spans, from, until)
 }
 
 // listed takes the answer of one of kadm's offset listings apart: the offset

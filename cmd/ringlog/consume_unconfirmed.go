@@ -17,23 +17,23 @@ import (
 	"ringlog/internal/base/seek"
 )
 
-// readableSpans is resolveSpans with unconfirmed offsets where there are no others.
-func (c *consumeRun) readableSpans(ctx context.Context, topic string, from, until seek.Position) (map[int32]*span, error) {
-	admin := kadm.NewClient(c.client)
-	admin.SetTimeoutMillis(reqtimeout.Extend(c.client, reqtimeout.AdminMillis))
+// spansOf is resolveSpans with unconfirmed offsets where there are no others.
+func (k kafkaEnds) spansOf(ctx context.Context, topic string, from, until seek.Position) (map[int32]*span, error) {
+	admin := kadm.NewClient(k.client)
+	admin.SetTimeoutMillis(reqtimeout.Extend(k.client, reqtimeout.AdminMillis))
 	partitions, err := partitionsOf(ctx, admin, topic)
 	if err != nil {
 		return nil, err
 	}
 	var unconfirmed []int32
-	spans, err := placeSpans(topic, partitions, c.partitions, from, until, c.isolation, func(partitions []int32, p seek.Position, isolation string) (map[int32]int64, error) {
+	spans, err := placeSpans(topic, partitions, k.partitions, from, until, k.isolation, func(partitions []int32, p seek.Position, isolation string) (map[int32]int64, error) {
 		offsets, err := listOffsets(ctx, admin, topic, p, isolation)
 		query := readable.Query{Topic: topic, Timestamp: readable.End, Committed: isolation == readCommitted}
 		if p.Kind == seek.Time {
 			query.Timestamp = max(p.At.UnixMilli(), 0)
 		}
 		if p.Kind != seek.Beginning {
-			unconfirmed = append(unconfirmed, readable.Fill(ctx, c.client, offsets, query)...)
+			unconfirmed = append(unconfirmed, readable.Fill(ctx, k.client, offsets, query)...)
 		}
 		return listed(partitions, topic)(offsets, err)
 	})
@@ -45,9 +45,9 @@ func (c *consumeRun) readableSpans(ctx context.Context, topic string, from, unti
 		return s == nil || !dependsOnEnd(from, s.next, s.logEnd) && !dependsOnEnd(until, s.end, s.logEnd)
 	})
 	if len(unconfirmed) > 0 {
-		c.incomplete = unconfirmedEnd(topic, unconfirmed)
+		k.incomplete = unconfirmedEnd(topic, unconfirmed)
 		if until.Kind == seek.Never {
-			fmt.Fprintf(c.app.errorOutput, "warning: the end of topic %q is unconfirmed, so the output may start earlier than --from says\n", topic)
+			fmt.Fprintf(k.app.errorOutput, "warning: the end of topic %q is unconfirmed, so the output may start earlier than --from says\n", topic)
 		}
 	}
 	return spans, err
@@ -102,7 +102,7 @@ func (n *nativeConsume) confirmEnds(ctx context.Context) error {
 		}
 		for partition, end := range ends {
 			if s := n.spans[topicPartition{topic, int32(partition)}]; s != nil {
-				s.end = min(s.end, end)
+				s.end, s.logEnd, s.stableEnd = min(s.end, end), end, 0
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -120,12 +121,15 @@ func TestConsumeEndsWhereNoRecordIs(t *testing.T) {
 	overBothProtocols(t, map[string]func(consumeSite){"aborted": func(s consumeSite) {
 		s.run(exitOK, "kept\n", "produce TOPIC -p 0")
 		end := s.begin("aborted")
-		s.begin("open")
+		open, later := s.client(kgo.TransactionalID(s.topic), kgo.TransactionTimeout(patience)), time.Now().Add(time.Millisecond)
+		s.check(open.BeginTransaction())
+		s.check(open.ProduceSync(s.t.Context(), &kgo.Record{Timestamp: later}).FirstErr())
 		end(kgo.TryAbort) // its marker is after the end
-		s.expect("consume TOPIC -u end", "kept\n")
+		untilOpen := fmt.Sprint("consume TOPIC -u @", later.UnixMilli())
+		s.expect(untilOpen, "kept\n")
 		s.expect("consume TOPIC -u 2 -p 0", "kept\n")
-		s.expect("consume TOPIC -u end -g TOPIC", "kept\n")
-		s.expect("consume TOPIC -u end -g TOPIC", "")
+		s.expect(untilOpen+" -g TOPIC", "kept\n")
+		s.expect(untilOpen+" -g TOPIC", "")
 	}})
 }
 
@@ -143,7 +147,7 @@ func TestConsumeExplainsMisleadingPositions(t *testing.T) {
 			{"-f 2 -u 1", exitOK, "", "--from 2 is after --until 1"},
 			{"-f -1 -u -3", exitOK, "", "--from -1 is after --until -3"},
 			{"-f 1h -u 2h", exitOK, "", "--from 1h is after --until 2h"},
-			{"-u 2200-01-01", exitOK, "a\nb\nc\n", "--until 2200-01-01 is in the future"},
+			{"-u 2200-01-01 -n 3", exitOK, "a\nb\nc\n", "waiting for --until 2200-01-01"},
 			{"-f 2200-01-01 -u end", exitOK, "", "--from 2200-01-01 is in the future"},
 			{"-f stored", exitUsage, "", "--group"},
 			{"-u e@1777636800000", exitUsage, "", "--until @TIME"},

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,6 +23,7 @@ type consumeRun struct {
 	consumeFlags
 	poller
 	searchState
+	endState
 	output *bufio.Writer
 	// For a group or queue, pipe is set if the output is one, and sync if it is a file.
 	pipe    *outputPipe
@@ -51,20 +52,21 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 		return err
 	}
 	defer c.client.Close()
-	c.spans = make(map[topicPartition]*span)
+	c.spans, c.ends = make(map[topicPartition]*span), kafkaEnds{c}
+	if until, err = c.awaitStart(ctx, from, until); err != nil {
+		return err
+	}
 	for _, topic := range topics {
-		spans, err := c.readableSpans(ctx, topic, from, until)
-		if err != nil {
+		if err := c.addTopic(ctx, topic, from, until); err != nil {
 			return err
 		}
-		c.addSpans(topic, spans, until)
 	}
 	onFound := map[string]func(topicState){}
 	if c.group == "" {
 		c.dropFinished()
 		starts := c.starts()
 		c.client.AddConsumePartitions(starts)
-		if c.until == "" && len(c.partitions) == 0 {
+		if c.follows() && len(c.partitions) == 0 {
 			for topic, partitions := range starts {
 				onFound[topic] = partitionAdder(c.client, topic, len(partitions))
 			}
@@ -75,7 +77,7 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 	if c.group != "" {
 		return c.runGroup(ctx, topics, from)
 	}
-	return c.printAll(ctx)
+	return c.printAll(ctx, topics)
 }
 
 func (c *consumeRun) isolationLevel() kgo.IsolationLevel {
@@ -107,8 +109,11 @@ func (c *consumeRun) finished() bool {
 }
 
 // printAll polls and prints until it is finished or ctx ends.
-func (c *consumeRun) printAll(ctx context.Context) error {
-	for !c.finished() {
+func (c *consumeRun) printAll(ctx context.Context, topics []string) error {
+	for c.checkedAt = time.Now(); !c.finished(); {
+		if err := c.checkEnds(ctx, topics); err != nil || c.finished() {
+			return err
+		}
 		recordsMax := 0
 		if c.pipe != nil { // a rebalance waits for the whole poll
 			recordsMax = c.pipe.window
@@ -140,8 +145,8 @@ func (c *consumeRun) printAll(ctx context.Context) error {
 // addNewPartitions adds spans for partitions that were created while following a topic.
 func (c *consumeRun) addNewPartitions(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		if at := (topicPartition{p.Topic, p.Partition}); c.until == "" && c.spans[at] == nil {
-			c.spans[at] = &span{end: math.MaxInt64}
+		if p.Partition >= 0 {
+			c.spanOf(topicPartition{p.Topic, p.Partition})
 		}
 	})
 }
@@ -155,7 +160,7 @@ func (c *consumeRun) takeRecords(fetches kgo.Fetches) []*kgo.Record {
 		if span == nil {
 			continue // finished already; the client had fetched ahead
 		}
-		if record.Offset < span.end {
+		if c.includes(at, span, record.Offset, record.Timestamp) {
 			records = append(records, record)
 		}
 		span.next = record.Offset + 1

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/group/offsetreset"
 	"ringlog/internal/base/seek"
@@ -32,7 +33,7 @@ func newGroupReset(app *application) *cobra.Command {
 		Short: "Reset the committed offsets of a consumer group",
 		Long: `Set the committed offsets of a consumer group that has no active members. This
 is a dry run unless --execute is given. Offsets outside the log are clamped to
-its start or end.
+its start or end. -N and shifts count committed records, not offsets.
 
 ` + positionHelp + ` --to +N is --shift N.
 
@@ -77,7 +78,8 @@ or spaces. An optional heading row may name the columns in any order.`,
 		if err != nil {
 			return err
 		}
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+			request.Walk = kafkaWalker(client, readCommitted)
 			return app.resetGroup(ctx, admin, arguments[0], request, reset.execute)
 		})
 	})
@@ -187,6 +189,8 @@ func (app *application) printReset(r *offsetreset.Plan) {
 		}
 		if p.Asked != nil {
 			note = fmt.Sprintf("%d is not in the log (earliest %d, latest %d)", *p.Asked, p.Earliest, p.Latest)
+		} else if p.Estimated {
+			note = estimatedNote
 		}
 		rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), known(p.From), strconv.FormatInt(p.To, 10), change, note})
 	}

@@ -68,6 +68,7 @@ func (app *application) resetQueue(ctx context.Context, client *kgo.Client, admi
 			queue.Add(p.Topic, p.Partition, *cmp.Or(p.Start, new(int64(-1))))
 		}
 	}
+	request.Walk = kafkaWalker(client, readCommitted)
 	plan, err := offsetreset.New(ctx, kafkaLogs{admin}, queue, request)
 	if err == nil && execute {
 		results, failed := admin.AlterShareGroupOffsets(ctx, id, plannedOffsets(plan))

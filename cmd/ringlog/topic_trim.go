@@ -78,8 +78,15 @@ func (app *application) pastPosition(flag, text string) (seek.Position, error) {
 }
 
 func (app *application) trim(ctx context.Context, client *kgo.Client, admin *kadm.Client, topic string, to seek.Position, f trimFlags) error {
-	spans, err := resolveSpans(ctx, admin, topic, f.partitions, seek.Position{Kind: seek.Beginning}, to, readUncommitted)
+	start, isolation := seek.Position{Kind: seek.Beginning}, readUncommitted
+	if to.Kind == seek.Last { // the records of an open transaction do not count, because it may abort
+		isolation = readCommitted
+	}
+	spans, err := resolveSpans(ctx, admin, topic, f.partitions, start, to, isolation)
 	if err != nil {
+		return err
+	}
+	if err := app.countBack(ctx, kafkaWalker(client, readCommitted), topic, spans, start, to, func(s *span) int64 { return s.stableEnd }); err != nil {
 		return err
 	}
 	report := trimReport{Topic: topic}

@@ -72,6 +72,15 @@ func ends(ctx context.Context, session extension.Session, stream string) (start,
 	return start, end, err
 }
 
+// readable is Offsets for a client that follows a stream, and so need not wait for open transactions.
+func readable(ctx context.Context, session extension.Session, stream string) (start, end int64, err error) {
+	if start, err = session.OffsetAt(ctx, stream, 0, time.UnixMilli(0)); err != nil {
+		return 0, 0, err
+	}
+	end, err = session.OffsetAt(ctx, stream, 0, time.UnixMilli(math.MaxInt64))
+	return start, end, err
+}
+
 // span is the first count entries of a stream, from one offset to before another.
 type span struct {
 	stream   string
@@ -193,7 +202,9 @@ func parseRead(ctx context.Context, session extension.Session, args [][]byte) (o
 	for i := 1; i <= streams && err == nil; i++ {
 		c := extension.Cursor{Topic: string(args[i])}
 		if id := string(args[streams+i]); id == "$" {
-			_, c.Offset, err = ends(ctx, session, c.Topic)
+			if _, c.Offset, err = readable(ctx, session, c.Topic); errors.Is(err, extension.ErrNotFound) {
+				err = nil
+			}
 		} else {
 			_, c.Offset, err = locate(id, 0)
 		}
@@ -211,7 +222,7 @@ func xread(ctx context.Context, client *extension.Client, args [][]byte, out *bu
 		var ready []span
 		var waiting []extension.Cursor
 		for _, c := range o.cursors {
-			start, end, err := client.Offsets(ctx, c.Topic, 0)
+			start, end, err := readable(ctx, client, c.Topic)
 			if errors.Is(err, extension.ErrNotFound) || err == nil && c.Offset > end {
 				continue
 			} else if err != nil {

@@ -7,6 +7,7 @@ import (
 	"ringlog/broker"
 	"ringlog/extension"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/base/logend"
 	"ringlog/meta"
 )
 
@@ -20,13 +21,43 @@ type offsetRequest struct {
 
 type offsetResult struct {
 	Offset int64
-	End    int64 // of the committed records; not set by a trim
+	End    int64 // the last stable offset; not set by a trim
+	// HighWatermark and Blocker are set if a transaction is open. Releases up to 0.9.0 omit them.
+	HighWatermark int64           `json:",omitempty"`
+	Blocker       *logend.Blocker `json:",omitempty"`
 }
 
 // Offsets implements extension.Log.
 func (s *session) Offsets(ctx context.Context, name string, partition int32) (start, end int64, err error) {
-	result, err := s.atLeader(ctx, apistats.ListOffsets, meta.OpDescribe, s.g.calls.list, name, partition, broker.TimestampEarliest)
-	return result.Offset, result.End, err
+	result, err := s.bounds(ctx, name, partition)
+	end = max(result.End, result.HighWatermark)
+	var wait logend.Wait
+	for err == nil && result.End < end {
+		if err := result.overdue(&wait); err != nil {
+			return 0, 0, err
+		}
+		if err := s.g.sleep(ctx, logend.PollInterval); err != nil {
+			return 0, 0, err
+		}
+		result, err = s.bounds(ctx, name, partition)
+		end = min(end, max(result.End, result.HighWatermark)) // the topic may have been created again
+	}
+	return min(result.Offset, end), end, err
+}
+
+func (s *session) bounds(ctx context.Context, name string, partition int32) (offsetResult, error) {
+	return s.atLeader(ctx, apistats.ListOffsets, meta.OpDescribe, s.g.calls.list, name, partition, broker.TimestampEarliest)
+}
+
+// overdue fails if the partition's oldest open transaction has outlasted its timeout.
+func (r offsetResult) overdue(wait *logend.Wait) error {
+	if r.Blocker == nil {
+		return nil
+	}
+	if err := wait.Observe(*r.Blocker, time.Now()).Err(); err != nil {
+		return fail(extension.ErrUnavailable, "%v", err)
+	}
+	return nil
 }
 
 // OffsetAt implements extension.Log.
@@ -69,7 +100,12 @@ func (g *Gateway) serveList(ctx context.Context, request message[offsetRequest])
 	if err != nil {
 		return response, err
 	}
-	// The end comes first: if no record is late enough, one that arrives in between is not skipped.
+	ctx = g.Broker.ShareConfirmation(ctx)
+	watermark, err := g.Broker.ListOffset(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampLatest)
+	if err != nil {
+		return response, err
+	}
+	// The end comes before the lookup: if no record is late enough, one that arrives in between is not skipped.
 	end, err := g.Broker.ListStableOffset(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampLatest)
 	if err != nil {
 		return response, err
@@ -79,6 +115,9 @@ func (g *Gateway) serveList(ctx context.Context, request message[offsetRequest])
 		found = end
 	}
 	response.Body = offsetResult{Offset: found.Offset, End: max(end.Offset, found.Offset)}
+	if end.Offset < watermark.Offset {
+		response.Body.HighWatermark, response.Body.Blocker = watermark.Offset, new(g.Broker.Blocker(topic, q.Partition, end.Offset))
+	}
 	return response, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"time"
 
 	"ringlog/broker"
@@ -13,6 +14,7 @@ import (
 	"ringlog/extension"
 	"ringlog/frontend/security"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/base/logend"
 	"ringlog/meta"
 )
 
@@ -57,7 +59,28 @@ type fetchResult struct {
 
 // Read implements extension.Log.
 func (s *session) Read(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
-	return s.readAndUse(ctx, request, s.poll, use)
+	if request.Wait > 0 || request.Uncommitted || request.Offset == extension.Latest {
+		return s.readAndUse(ctx, request, s.poll, use)
+	}
+	// A reader that does not wait takes an empty page for the end, so it gets none before the end.
+	var wait logend.Wait
+	for end, done := int64(math.MaxInt64), false; ; request.Wait = logend.PollInterval {
+		err := s.readAndUse(ctx, request, s.poll, func(page extension.Page) error {
+			request.Offset, end = page.Next, min(end, page.HighWatermark)
+			if len(page.Records) == 0 && page.Next < end {
+				return nil
+			}
+			done = true
+			return use(page)
+		})
+		if done || err != nil {
+			return err
+		}
+		bounds, err := s.bounds(ctx, request.Topic, request.Partition)
+		if err := cmp.Or(err, bounds.overdue(&wait)); err != nil {
+			return err
+		}
+	}
 }
 
 // poll is read with a wait that ends with the client's input.

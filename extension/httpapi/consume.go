@@ -131,6 +131,7 @@ func (x *exchange) tail() error {
 		}
 		r.Offset = last + 1
 	}
+	r.Wait = time.Millisecond // without a wait, an open transaction would delay the response's header
 	for begun := false; ; {
 		err := x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
 			if !begun {

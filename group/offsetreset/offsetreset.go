@@ -13,6 +13,7 @@ import (
 	"math"
 	"slices"
 
+	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
 )
 
@@ -62,6 +63,9 @@ type Logs interface {
 	Describe(ctx context.Context, topic string, partitions []int32, to seek.Position) ([]Log, error)
 }
 
+// Walker counts records in partitions of a topic. It returns a result for each walk.
+type Walker func(ctx context.Context, topic string, walks map[int32]logend.Walk) (map[int32]logend.Walked, error)
+
 // allPartitions in a Row selects the whole topic.
 const allPartitions = -1
 
@@ -72,6 +76,8 @@ type Request struct {
 	// To is the target. If it is nil, the offsets move by Shift. If that is nil too, each row has its own To.
 	To    *seek.Position
 	Shift *int64
+	// Walk is needed for Shift and for a target of kind seek.Last, which count records.
+	Walk Walker
 }
 
 // Plan is what a reset does to a group, or would do.
@@ -95,6 +101,8 @@ type Row struct {
 	Latest    int64  `json:"latest"`
 	// Asked is the target if it is outside the log. To is then the nearer end.
 	Asked *int64 `json:"asked,omitempty"`
+	// Estimated says that some offsets were taken for records, because they were too many to read or unreadable.
+	Estimated bool `json:"estimated,omitempty"`
 	// Origin prefixes the errors that concern this row, such as "line 3: ".
 	Origin string `json:"-"`
 }
@@ -172,20 +180,62 @@ func (p *Plan) place(ctx context.Context, logs Logs, topic string, rows []Row, o
 		}
 	}
 	described, err := logs.Describe(ctx, topic, partitions, *cmp.Or(r.To, &seek.Position{}))
+	if err != nil {
+		return err
+	}
+	placed, walks := p.Rows[first:], map[int32]logend.Walk{}
 	for i, log := range described {
-		row := &p.Rows[first+i]
-		if r.To != nil {
-			row.To = r.To.Offset(log.Start, log.End, log.ByTime)
-		} else if r.Shift != nil {
-			row.To = *row.From + min(*r.Shift, math.MaxInt64-*row.From)
-		}
+		row := &placed[i]
 		row.Earliest, row.Latest = log.Start, log.End
-		if asked := row.To; asked < log.Start || asked > log.End {
-			row.To, row.Asked = min(max(asked, log.Start), log.End), &asked
+		var walk logend.Walk
+		switch {
+		case r.To != nil && r.To.Kind == seek.Last:
+			row.To, walk = log.End, logend.Walk{From: log.End, Bound: log.Start, Records: r.To.Number}
+		case r.To != nil:
+			row.To = r.To.Offset(log.Start, log.End, log.ByTime)
+		case r.Shift != nil:
+			row.To = *row.From + min(*r.Shift, math.MaxInt64-*row.From)
+			walk = row.shiftWithinLog()
+		}
+		if walk.Records > 0 {
+			walks[row.Partition] = walk
+		}
+	}
+	var walked map[int32]logend.Walked
+	if len(walks) > 0 {
+		walked, err = r.Walk(ctx, topic, walks)
+	}
+	for i := range placed {
+		row := &placed[i]
+		if result, found := walked[row.Partition]; found {
+			row.To, row.Estimated = result.Offset, result.Estimated
+			if missing := walks[row.Partition].Records - result.Records; r.Shift != nil && *r.Shift > 0 {
+				row.To += min(missing, math.MaxInt64-row.To)
+			} else if r.Shift != nil {
+				row.To -= missing
+			}
+		}
+		if asked := row.To; asked != row.clamp(asked) {
+			row.To, row.Asked = row.clamp(asked), &asked
 		}
 	}
 	return err
 }
 
-// Moved is how many offsets the group skips, or if negative reads again.
-func (r Row) Moved() int64 { return r.To - min(max(*cmp.Or(r.From, &r.To), r.Earliest), r.Latest) }
+func (r Row) clamp(offset int64) int64 { return min(max(offset, r.Earliest), r.Latest) }
+
+// shiftWithinLog is the part of a shift from From to To that does not pass offsets before entering the log.
+func (r Row) shiftWithinLog() logend.Walk {
+	from := r.clamp(*r.From)
+	if r.To > *r.From {
+		return logend.Walk{From: from, Bound: r.Latest, Records: r.To - from}
+	} else if r.To < *r.From {
+		return logend.Walk{From: from, Bound: r.Earliest, Records: from - max(r.To, from-math.MaxInt64)}
+	}
+	return logend.Walk{}
+}
+
+// Passed is the walk over the records that the group skips or, if it leads backward, reads again.
+func (r Row) Passed() logend.Walk {
+	return logend.Walk{From: r.clamp(*cmp.Or(r.From, &r.To)), Bound: r.To, Records: math.MaxInt64}
+}

@@ -122,7 +122,7 @@ func timedOutTransactionRecovers(f *fixture) {
 	f.send(p, 0, 1)
 	f.check(p.Flush(f.ctx))
 	f.await("the broker's abort", func() bool {
-		stable, err := f.Offsets(f.ctx, f.name, client.Latest())
+		stable, err := f.StableOffsets(f.ctx, f.name)
 		return err == nil && stable[0] > 0
 	})
 	f.wantErr(p.CommitTransaction(f.ctx), client.ErrProducerFenced)

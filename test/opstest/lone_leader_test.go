@@ -25,7 +25,6 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 	s.eventually("topic describe t", "3 (unconfirmed)")
 
 	const incomplete = "ringlog: topic \"t\" may have more records"
-	const future = "warning: --until 2100-01-01 is in the future, and consume does not wait for it; a time without a zone is UTC\n"
 	var consumers sync.WaitGroup
 	for flags, c := range map[string]struct {
 		want  string
@@ -33,7 +32,7 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 	}{
 		"--until end": {"a\nb\nc\n" + incomplete, true},
 		"--from -1 --until end --isolation read_committed": {"c\n" + incomplete, true},
-		"--from 1h --until 2100-01-01":                     {future + "a\nb\nc\n" + incomplete, true},
+		"--from 1h --until 0s":                             {"a\nb\nc\n" + incomplete, true},
 		"--from 7":                                         {incomplete, true},
 		"--until 2":                                        {"a\nb\n", false},
 		"--count 1 --until end":                            {"a\n", false},

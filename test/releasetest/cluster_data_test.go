@@ -284,7 +284,7 @@ func (f clusterFixture) record(t *testing.T) {
 	c.populateMirror(c.source.operator)
 	c.populate(f.transactionTimeout)
 	writeBaseline(t, f.listing(*record), append(c.contents(), c.recordBackOff()...))
-	c.expectCommitted("committed")
+	c.awaitOutput("consume ledger --until 4", true, "committed") // up to the open transaction
 	c.expectRoles(c.expectLevel(levels[*record], false))
 	must(t, f.end(c.Cluster))
 	c.source.Stop()

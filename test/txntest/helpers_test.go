@@ -3,6 +3,7 @@ package txntest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -70,9 +71,15 @@ func (r rig) run(line string) string {
 // expect waits until read-committed consumers of both protocols see exactly these values in "out".
 func (r rig) expect(want ...string) {
 	r.Helper()
+	admin := kadm.NewClient(connect(r, r.node.Kafka))
+	defer admin.Close()
 	for _, flags := range []string{"", " --protocol native --native-addr " + r.node.Native} {
 		for got := []string{""}; !slices.Equal(got, want); {
-			got = strings.Fields(r.run("consume out --until end --isolation read_committed" + flags))
+			stable, err := admin.ListCommittedOffsets(r.ctx, "out") // --until end would wait for an open transaction
+			if check(r, r.ctx.Err()); err != nil || stable.Error() != nil {
+				continue
+			}
+			got = strings.Fields(r.run(fmt.Sprint("consume out --isolation read_committed --until ", stable["out"][0].Offset, flags)))
 			if len(got) > len(want) || !slices.Equal(got, want[:len(got)]) {
 				r.Fatalf("consume%s: %q, want %q", flags, got, want)
 			}

@@ -49,7 +49,9 @@
         if (ticket !== latestRun) return;
         if (page) showErrors(page);
         if (!page?.querySelector("#records")) break;
-        element("#rows").append(...rowsOf(page));
+        for (const row of rowsOf(page)) { // a row that an open transaction held back is newer than the others
+          element("#rows").insertBefore(row, row.matches(".late") ? section.querySelector(".record:not(.late)") : null);
+        }
         for (const part of ["#status", "#ending"]) element(part).replaceWith(element(part, page));
         if (rowsOf(section).length > 0) document.querySelector("#none")?.remove();
         if (page.querySelector("[data-stalled]")) break;

@@ -73,7 +73,7 @@ func TestReadHidesTransactionsAndDecompresses(t *testing.T) {
 	for _, bytesMax := range []int{0, 1} {
 		for uncommitted, want := range map[bool]string{false: "bB", true: "aAbBcCdD"} {
 			var got []byte
-			for _, r := range readAll(f.ctx, f.log, extension.ReadRequest{Topic: "t", Uncommitted: uncommitted, BytesMax: bytesMax}) {
+			for _, r := range readAll(f.ctx, f.log, extension.ReadRequest{Topic: "t", Uncommitted: uncommitted, BytesMax: bytesMax, Wait: time.Millisecond}) {
 				got = append(got, r.Value[0])
 			}
 			if string(got) != want {

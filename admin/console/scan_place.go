@@ -1,0 +1,92 @@
+package console
+
+import (
+	"context"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/internal/base/logend"
+	"ringlog/internal/base/seek"
+	"ringlog/record"
+)
+
+// countTime is how long a leader counts records for one request.
+const countTime = 1500 * time.Millisecond
+
+// end is the end of the partition as package logend defines it.
+func (r *scanResult) end() int64 { return max(r.End, r.HighWatermark) }
+
+// place finds the ends of the log and where the scan starts. A forward scan may start after an open transaction.
+func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Topic) (err error) {
+	r := s.result
+	list := func(find func(context.Context, *broker.Topic, int32, int32, int64) (broker.ListedOffset, error), timestamp int64) int64 {
+		found, failed := find(ctx, topic, r.Partition, broker.LeaderEpochAny, timestamp)
+		if err == nil {
+			err = failed
+		}
+		return found.Offset
+	}
+	end, at := list(b.ListOffset, broker.TimestampLatest), r.Next
+	readable := end
+	if s.Committed {
+		readable = min(list(b.ListStableOffset, broker.TimestampLatest), end)
+	}
+	if err != nil {
+		return err
+	}
+	usage, _ := topic.Usage(r.Partition)
+	start, byTime := min(b.LogStart(topic, r.Partition, usage.Start), readable), end
+	switch {
+	case s.Backward && (at == unplaced || at > readable):
+		at = readable
+	case at != unplaced:
+	case s.From.Kind == seek.Last:
+		at = s.count(ctx, b, topic, logend.Walk{From: readable, Bound: start, Records: s.From.Number}).Offset
+	case s.From.Kind == seek.Time:
+		if found := list(b.ListOffset, max(s.From.At.UnixMilli(), 0)); found >= 0 {
+			byTime = found
+		}
+		fallthrough
+	default:
+		at = s.From.Offset(start, end, byTime)
+	}
+	if err != nil {
+		return err
+	}
+	r.Start, r.End, r.HighWatermark, r.Next = start, readable, end, min(max(at, start), end)
+	if readable < end {
+		r.Blocker = new(b.Blocker(topic, r.Partition, readable))
+	}
+	return nil
+}
+
+// count walks the partition. It decodes only the batches from which compaction has removed records.
+func (s *scanner) count(ctx context.Context, b *broker.Broker, topic *broker.Topic, walk logend.Walk) logend.Walked {
+	ctx, cancel := context.WithDeadline(ctx, s.countUntil)
+	defer cancel()
+	partition, stable := s.result.Partition, int64(0)
+	if frontiers, open := topic.LocalFrontiers(partition); open && s.Committed {
+		stable = frontiers.Stable
+	}
+	decoder := scanner{scanRequest: new(scanRequest), result: new(scanResult), memory: s.memory, yielder: s.yielder}
+	defer decoder.memory.release()
+	defer decoder.reader.Close()
+	return walk.Do(ctx, func(ctx context.Context, from int64, committed bool) (page logend.Page, err error) {
+		err = readBatches(ctx, b, topic, partition, from, committed, func(batch record.Batch, hidden bool) bool {
+			page.Next = batch.LastOffset() + 1
+			if !hidden && int64(batch.RecordCount()) == page.Next-batch.BaseOffset() {
+				page.Add(batch.BaseOffset(), page.Next)
+				return true
+			}
+			decoder.walk(batch, hidden, from, page.Next, func(found scannedRecord) bool {
+				page.Add(found.Offset, found.Offset+1)
+				return true
+			})
+			return decoder.stopped == nil
+		})
+		if decoder.stopped != nil {
+			return page, decoder.stopped
+		}
+		return page, err
+	}, stable, len(s.Parts))
+}

@@ -1,0 +1,45 @@
+package consoletest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestPagesCoverEveryCommittedRecord(t *testing.T) {
+	t.Parallel()
+	b, s := startBrowser(t), startStandalone(t, "transaction.state.log.num.partitions=1")
+	s.shell("ringlog topic create orders --partitions 1; ringlog topic create table --set cleanup.policy=compact --partitions 1")
+	s.shell("echo order-1 | ringlog produce orders")
+	sink, err := kgo.NewClient(kgo.SeedBrokers(s.Address), kgo.TransactionalID("sink"), kgo.TransactionTimeout(10*time.Minute))
+	must(t, err)
+	defer sink.Close()
+	must(t, sink.BeginTransaction())
+	must(t, sink.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("other")}).FirstErr())
+	s.shell("(echo order-2; echo order-3) | ringlog produce orders")
+
+	b.open(s.ui("topics")) // a search must start on the console itself
+	b.visit(s.ui("records?topic=orders&q=order-3"), `open transaction "sink" at offset 1`, "No match so far")
+	b.visit(s.ui("records?topic=orders&q=order-"), `open transaction "sink"`, "1 found")
+	b.await("!" + showing([]string{"complete"}))
+	b.value(`void fetch(document.querySelector("a[href*=records-export]").href).then(r => r.text()).then(text => { window.exported = text; })`)
+	must(t, sink.EndTransaction(t.Context(), kgo.TryCommit))
+	b.expect("complete", "3 found")
+	b.await(`[...document.querySelectorAll("#rows .value")].map(cell => cell.textContent.trim()).join() === "order-3,order-2,order-1"`)
+	b.await(`window.exported?.match(/order-/g).length === 3`)
+
+	s.shell("echo order-4 | ringlog produce orders; ringlog group reset billing --topic orders --to 4 --execute") // at the marker
+	b.visit(s.ui("reset-offsets?group=billing&shift=%2B1"), "and 1 skipped")
+	b.await(`document.querySelector("[name=offsets]").value === "orders:0:6"`)
+
+	for i := range 100 {
+		s.kafka.Produce(t.Context(), &kgo.Record{Topic: "table", Key: fmt.Append(nil, i%5)}, nil)
+	}
+	must(t, s.kafka.Flush(t.Context()))
+	b.visit(s.ui("topics"), "100 offsets")
+	b.visit(s.ui("topic?topic=table"), "100 offsets, compacted")
+	b.visit(s.ui("topic?topic=orders"), "up to 6 records")
+	b.visit(s.ui("planner?rate=50k&record_bytes=1000&retention=7d"), "each storing")
+}
