@@ -160,6 +160,7 @@ func (w *world) run() {
 	if w.routine {
 		w.asNewProcess("inspector", [2]link{}, func(a *actor) { w.checkGroupsAreEmpty(a.client) })
 		w.runTransfers()
+		w.runCrew()
 	}
 	w.ledger.archiveAll()
 	w.ledger.check()

@@ -97,13 +97,15 @@ func (a *actor) handle(ctx context.Context, name string, job client.Job) error {
 	}
 	r := w.dice(fmt.Sprint(name, " ", received[0].id, " ", job.Attempt))
 	if r.chance(a.careless) && !w.calm.Load() && job.Attempt <= 2 {
-		failure := pick(r, "fails", "retries", "rejects", "panics", "hangs", "hangs", "is slow")
+		failure := pick(r, "fails", "retries", "postpones", "rejects", "panics", "hangs", "hangs", "is slow")
 		w.logf("%s %s on record %d", name, failure, received[0].id)
 		switch failure {
 		case "fails":
 			return errJobFailed
 		case "retries":
 			return client.RetryAfter(r.between(0, 10*time.Second), errJobFailed)
+		case "postpones":
+			return client.Postpone(r.between(time.Second, 10*time.Second))
 		case "rejects":
 			return client.Reject(errJobFailed)
 		case "panics":
