@@ -15,6 +15,15 @@ import (
 // filled in here. Answers come in the order of alterations; the error is that of the
 // request as a whole.
 func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlteration, validateOnly bool) ([]error, error) {
+	return b.alterConfigs(ctx, alterations, validateOnly, false)
+}
+
+// AlterMirroredConfigs is AlterConfigs for a mirror, which alone may change the settings that it copies.
+func (b *Broker) AlterMirroredConfigs(ctx context.Context, alterations []meta.ConfigAlteration) ([]error, error) {
+	return b.alterConfigs(ctx, alterations, false, true)
+}
+
+func (b *Broker) alterConfigs(ctx context.Context, alterations []meta.ConfigAlteration, validateOnly, byMirror bool) ([]error, error) {
 	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	answers := make([]error, len(alterations))
@@ -28,6 +37,9 @@ func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlte
 		}
 		withBases(&alterations[i])
 		answers[i] = image.CheckAlteration(&alterations[i])
+		if answers[i] == nil && !byMirror {
+			answers[i] = image.CheckMirroredSettings(&alterations[i])
+		}
 		if answers[i] == nil {
 			answers[i] = b.checkByDefaults(image, &alterations[i])
 		}

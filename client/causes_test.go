@@ -149,6 +149,10 @@ func TestInvalidConfigNamesTheField(t *testing.T) {
 			"StopTimeout is 10ns":             work(WorkerConfig{Group: "g", Topics: topics, StopTimeout: 10}),
 			"Concurrency is -1":               work(WorkerConfig{Group: "g", Topics: topics, Concurrency: -1}),
 			"Prefetch is 1000000000":          work(WorkerConfig{Group: "g", Topics: topics, Prefetch: 1e9}),
+			"needs a TransactionalID":         produce(ProducerConfig{TransactionTimeout: time.Minute}),
+			"MaxPollInterval needs a Group":   consume(ConsumerConfig{Topics: topics, MaxPollInterval: time.Minute}),
+			"a group reads only its Topics":   consume(ConsumerConfig{Group: "g", Topics: topics, Partitions: map[TopicPartition]Position{{Topic: "other"}: Latest()}}),
+			"ResetConfig.To needs Topics":     reset(ResetConfig{To: Latest(), Partitions: map[TopicPartition]Position{{Topic: "t"}: {}}}),
 			"selects no partition":            reset(ResetConfig{}),
 			"AllCommitted cannot be combined": reset(ResetConfig{AllCommitted: true, Topics: topics}),
 		} {

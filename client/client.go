@@ -63,6 +63,11 @@ func (c *Config) check() error {
 	case c.ReadCommitted && c.ReadUncommitted:
 		return errors.New("Config sets both ReadCommitted and ReadUncommitted")
 	}
+	for _, address := range c.Brokers {
+		if err := checkAddress(address); err != nil && c.DialContext == nil { // another dialer may have its own kind of address
+			return err
+		}
+	}
 	return cmp.Or(
 		checkLength("ClientID", c.ClientID, clientIDBytesMax),
 		checkTimeout("RetryTimeout", c.RetryTimeout),

@@ -3,16 +3,32 @@ package client
 // Checks of single settings. Each error names the field and its value, and the caller adds ErrInvalidRequest.
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"net"
+	"strings"
 	"time"
+
+	"ringlog/internal/base/hostport"
+	"ringlog/internal/base/units"
 )
 
 // checkTimeout accepts zero, which selects the default. A value below a millisecond is a number without a unit.
 func checkTimeout(field string, timeout time.Duration) error {
-	if timeout > 0 && timeout < time.Millisecond {
-		return fmt.Errorf("%s is %v, which is below a millisecond; a time.Duration needs a unit, such as time.Second", field, timeout)
+	return cmp.Or(units.CheckUnit(field, timeout, time.Millisecond), checkNotNegative(field, timeout))
+}
+
+// checkAddress takes one entry of Config.Brokers. A malformed one would look like an outage.
+func checkAddress(address string) error {
+	_, err := hostport.Parse(address, hostport.NoDefault)
+	if errors.Is(err, hostport.ErrCredentials) {
+		return fmt.Errorf("Config.Brokers: %w", err)
 	}
-	return checkNotNegative(field, timeout)
+	if _, _, malformed := net.SplitHostPort(address); err != nil || malformed != nil || strings.ContainsAny(address, "/ \t\r\n\"'") {
+		return fmt.Errorf("Config.Brokers has %.300q, which is not one host:port", address)
+	}
+	return nil
 }
 
 func checkNotNegative[T int | time.Duration](field string, value T) error {

@@ -186,6 +186,14 @@ func (c *ConsumerConfig) normalize() error {
 	); err != nil {
 		return err
 	}
+	if c.Group == "" && c.MaxPollInterval != 0 {
+		return errors.New("a MaxPollInterval needs a Group")
+	}
+	for p := range c.Partitions {
+		if c.Group != "" && c.TopicPattern == "" && !slices.Contains(c.Topics, p.Topic) {
+			return fmt.Errorf("Partitions has %v, but a group reads only its Topics", p)
+		}
+	}
 	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
 	c.Partitions = maps.Clone(c.Partitions)
 	c.MaxPollInterval = min(cmp.Or(c.MaxPollInterval, 5*time.Minute), math.MaxInt32*time.Millisecond)

@@ -88,6 +88,8 @@ func (s *Consumer) nextSection() {
 	case d.section.Code == 0 || d.cursor.feed != d.feed:
 	case d.section.Code == wire.CodeRedirected:
 		s.redirect(d.cursor, int32(d.section.HighWatermark))
+	case d.section.Code == wire.CodeOffsetOutOfRange && d.section.HighWatermark >= 0 && d.cursor.next.value > d.section.HighWatermark:
+		s.suspend(d.cursor, fmt.Errorf("%w: the log ends at %d", d.section.Code, d.section.HighWatermark))
 	default:
 		s.suspend(d.cursor, d.section.Code)
 	}

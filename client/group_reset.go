@@ -78,6 +78,8 @@ func (r *reset) validate() error {
 	switch selected := len(r.Topics)+len(r.Partitions) > 0; {
 	case r.AllCommitted && selected:
 		return fmt.Errorf("%w: ResetConfig.AllCommitted cannot be combined with Topics or Partitions", ErrInvalidRequest)
+	case !r.AllCommitted && len(r.Topics) == 0 && selected && r.To != Earliest():
+		return fmt.Errorf("%w: ResetConfig.To needs Topics or AllCommitted; each entry of Partitions has its own position", ErrInvalidRequest)
 	case !r.AllCommitted && !selected:
 		return fmt.Errorf("%w: ResetConfig selects no partition; set AllCommitted, Topics or Partitions", ErrInvalidRequest)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/keyhash"
+	"ringlog/internal/base/units"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -59,11 +60,13 @@ func (c *ProducerConfig) normalize() error {
 	c.BufferBytes = cmp.Or(c.BufferBytes, 32<<20)
 	c.MaxBlock = cmp.Or(c.MaxBlock, time.Minute)
 	c.DeliveryTimeout = cmp.Or(c.DeliveryTimeout, 2*time.Minute)
+	idleTimeout := c.TransactionTimeout != 0 && c.TransactionalID == ""
 	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, time.Minute)
 	err := cmp.Or(
 		checkNotNegative("BatchBytes", c.BatchBytes),
 		checkNotNegative("BufferBytes", c.BufferBytes),
 		checkNotNegative("Linger", c.Linger),
+		units.CheckUnit("Linger", c.Linger, time.Microsecond),
 		checkTimeout("MaxBlock", max(c.MaxBlock, 0)),
 		checkTimeout("DeliveryTimeout", c.DeliveryTimeout),
 		checkTimeout("TransactionTimeout", c.TransactionTimeout),
@@ -77,6 +80,8 @@ func (c *ProducerConfig) normalize() error {
 		return fmt.Errorf("ProducerConfig.Acks is %d, which is not AcksAll, AcksLeader or AcksNone", c.Acks)
 	case c.Acks != AcksAll && c.TransactionalID != "":
 		return errors.New("a TransactionalID needs AcksAll")
+	case idleTimeout:
+		return errors.New("a TransactionTimeout needs a TransactionalID")
 	case c.ManualPartition && c.Partitioner != nil:
 		return errors.New("ProducerConfig sets both ManualPartition and Partitioner")
 	case c.Linger >= c.DeliveryTimeout:
@@ -352,8 +357,11 @@ func (p *Producer) admitsAtOnce(bytes int) bool {
 
 // admit waits until the buffer has room and the topic is known.
 func (p *Producer) admit(ctx context.Context, topic string, bytes int) (*topicState, error) {
-	if limit := min(p.config.BufferBytes, wire.FrameBytesMax); bytes > limit {
-		return nil, fmt.Errorf("%w: %d bytes, the producer's limit is %d", ErrTooLarge, bytes, limit)
+	if bytes > wire.FrameBytesMax {
+		return nil, fmt.Errorf("%w: %d bytes, and the protocol's limit is %d", ErrTooLarge, bytes, wire.FrameBytesMax)
+	}
+	if bytes > p.config.BufferBytes {
+		return nil, fmt.Errorf("%w: %d bytes, and ProducerConfig.BufferBytes is %d", ErrTooLarge, bytes, p.config.BufferBytes)
 	}
 	for {
 		if err := p.awaitSpace(ctx, bytes); err != nil {

@@ -181,7 +181,7 @@ func Nearest(name string, names []string) (string, bool) {
 		}
 	}
 	for _, candidate := range names {
-		if distance := editDistance(strings.ToLower(name), strings.ToLower(candidate)); distance < bestDistance {
+		if distance := EditDistance(strings.ToLower(name), strings.ToLower(candidate)); distance < bestDistance {
 			best, bestDistance = candidate, distance
 		}
 	}
@@ -215,8 +215,8 @@ func cutUnit(name string) (stem string, unit unitKind) {
 	return name[:at], unit
 }
 
-// editDistance is the Levenshtein distance in bytes; a long name is as far as can be.
-func editDistance(a, b string) int {
+// EditDistance is the Levenshtein distance in bytes; a long name is as far as can be.
+func EditDistance(a, b string) int {
 	if len(a) > 128 || len(b) > 128 {
 		return math.MaxInt
 	}

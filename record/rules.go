@@ -105,5 +105,5 @@ func (r *Rules) checkHeader(b Batch) error {
 
 // timestampFault returns what a client is told about a timestamp.
 func timestampFault(timestamp, first, last int64) string {
-	return fmt.Sprintf("timestamp %d is out of range: it should be within [%d, %d]", timestamp, first, last)
+	return fmt.Sprintf("timestamp %d is out of range: it should be within [%d, %d], the epoch milliseconds that message.timestamp.before.max.ms and message.timestamp.after.max.ms allow", timestamp, first, last)
 }

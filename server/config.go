@@ -18,6 +18,7 @@ import (
 	"ringlog/internal/auth/jaas"
 	"ringlog/internal/auth/kerberos"
 	"ringlog/internal/base/kafkaconf"
+	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
 
@@ -357,6 +358,10 @@ func (c *Config) resolve() (*resolved, error) {
 	}
 	if c.ShutdownTimeout < 0 {
 		fault(fmt.Errorf("shutdown-timeout: %v is negative", c.ShutdownTimeout))
+	}
+	if err := cmp.Or(units.CheckUnit("ScrubInterval", c.ScrubInterval, time.Millisecond), units.CheckUnit("LagInterval", c.LagInterval, time.Millisecond),
+		units.CheckUnit("ShutdownTimeout", c.ShutdownTimeout, time.Millisecond)); err != nil {
+		fault(err)
 	}
 	faults = append(faults, r.resolveBroker()...)
 	if len(faults) > 0 {

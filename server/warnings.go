@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/extension/httpapi"
 	"ringlog/internal/auth/jaas"
 )
 
@@ -62,7 +63,7 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
 			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})
 	}
-	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings(),
+	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings(), r.closedPortWarnings(),
 		r.weakeningWarnings(), r.loopbackNameWarnings(ctx, net.DefaultResolver))
 	slices.SortStableFunc(all, func(a, b SettingWarning) int { return strings.Compare(a.Setting, b.Setting) })
 	return all
@@ -95,6 +96,24 @@ func (r *resolved) ignoredWarnings() (all []SettingWarning) {
 			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, NATIVE or HTTP", true})
 		}
 	}
+	return all
+}
+
+// closedPortWarnings covers the settings of a port that is off. They do not stop the broker, so that turning a port off
+// takes one setting.
+func (r *resolved) closedPortWarnings() (all []SettingWarning) {
+	warn := func(port, address string, given map[string]bool) {
+		for name, isGiven := range given {
+			if isGiven && (address == "" || address == "off") {
+				all = append(all, SettingWarning{Setting: name, Problem: port + " is off", Consequence: "the setting has no effect", Remedy: "set " + port + ", or remove the setting"})
+			}
+		}
+	}
+	warn("admin-addr", r.AdminAddr, map[string]bool{"admin-allow-remote": r.AdminAllowRemote, adminHostsSetting: r.AdminHosts != "", adminPublicURLSetting: r.AdminPublicURL != "",
+		adminStrictSetting: r.AdminStrict, adminCertSetting: r.AdminRequireCertificate, adminProxySetting: r.AdminTLSProxy, adminAnyoneSetting: r.AdminAllowAnyone, "profiling": r.Profiling})
+	warn(httpAddrSetting, r.HTTP.Addr, map[string]bool{httpapi.HostsSetting: r.HTTP.AllowedHosts != "", httpapi.OriginsSetting: r.HTTP.AllowedOrigins != "",
+		httpapi.BodySetting: r.HTTP.BodyBytesMax != 0})
+	warn(nativeAddrSetting, r.NativeAddr, map[string]bool{nativeAdvertisedSetting: r.NativeAdvertisedAddr != ""})
 	return all
 }
 

@@ -67,6 +67,11 @@ func CheckACLs(acls []meta.ACL) error {
 		if err := checkResource(acl); err != nil {
 			return err
 		}
+		for _, name := range []string{acl.Principal, acl.Name} {
+			if acl.Deny && name != strings.TrimSpace(name) { // as from a file with CRLF
+				return fmt.Errorf("%.80q starts or ends with white space, so it would not match that name", name)
+			}
+		}
 		if acl.Operation == meta.OpAll || slices.Contains(operations[acl.Resource], acl.Operation) {
 			usedResources[acl.Resource], usedOperations[acl.Operation] = true, true
 		}

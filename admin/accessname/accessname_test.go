@@ -32,6 +32,7 @@ func TestNames(t *testing.T) {
 		{CheckACLs([]meta.ACL{acl(meta.ACLTopic, write), acl(meta.ACLGroup, write)}), "no request needs Write"},
 		{CheckACLs([]meta.ACL{acl(meta.ACLGroup, read), acl(meta.ACLGroup, write)}), "no request needs Write"},
 		{CheckACLs([]meta.ACL{acl(meta.ACLTransactionalID, meta.OpAll)}), accepted},
+		{CheckACLs([]meta.ACL{{Principal: "User:eve\r", Deny: true}}), "white space"},
 		{CheckPrincipal("User:*"), accepted},
 		{CheckPrincipal("CN=*.example.com,OU=b"), accepted},
 		{CheckPrincipal("CN=*,OU=b"), "not a wildcard"},

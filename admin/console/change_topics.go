@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
 	"ringlog/admin/queueadmin"
@@ -11,10 +12,19 @@ import (
 	"ringlog/meta"
 )
 
+// settingLinesMax is far above the number of topic settings.
+const settingLinesMax = 1000
+
 // settings reads name=value lines, whose values may have units. An empty value restores the default.
 func (r *request) settings() (changes []meta.ConfigChange, err error) {
 	pairs, err := r.lines("config")
 	for _, pair := range pairs {
+		if slices.ContainsFunc(changes, func(c meta.ConfigChange) bool { return c.Name == pair[0] }) {
+			return nil, invalid("the setting %.128q is repeated", pair[0])
+		}
+		if len(changes) == settingLinesMax {
+			return nil, invalid("config has more than %d lines", settingLinesMax)
+		}
 		change := meta.ConfigChange{Name: pair[0], Op: meta.ConfigDelete}
 		if pair[1] != "" {
 			change.Op = meta.ConfigSet

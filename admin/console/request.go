@@ -16,6 +16,7 @@ import (
 	"ringlog/admin/clusterview"
 	"ringlog/broker"
 	"ringlog/frontend/security"
+	"ringlog/internal/base/params"
 	"ringlog/meta"
 )
 
@@ -46,7 +47,7 @@ func (c *Console) begin(w http.ResponseWriter, raw *http.Request) (r *request, e
 		err = invalid("malformed or oversized parameters: %v", err)
 	} else if kind := raw.Header.Get("Content-Type"); raw.Method == http.MethodPost && raw.ContentLength != 0 && !strings.HasPrefix(kind, "application/x-www-form-urlencoded") {
 		err = invalid("send the parameters as application/x-www-form-urlencoded")
-	} else if rejected := parametersOf(raw.Method, raw.URL.Path).Check(raw.Form); rejected != nil {
+	} else if rejected := cmp.Or(params.CheckBody(raw), parametersOf(raw.Method, raw.URL.Path).Check(raw.Form)); rejected != nil {
 		err = invalid("%v", rejected)
 	}
 	r = &request{Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}

@@ -60,8 +60,8 @@ type Question struct {
 func (q *Question) Value(name string) string { return q.values.Get(name) }
 
 // newQuestion reads the parameters of a request.
-func newQuestion(resource *Resource, query string) (Question, error) {
-	values, err := resource.Parameters.Parse(query)
+func newQuestion(resource *Resource, r *http.Request) (Question, error) {
+	values, err := resource.Parameters.Parse(r)
 	if err != nil {
 		return Question{}, fmt.Errorf("%w: %w", ErrBadQuestion, err)
 	}
@@ -81,7 +81,7 @@ func resourceHandler(options *Options, resource *Resource) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), options.RequestTimeout/2)
 		defer cancel()
-		question, err := newQuestion(resource, r.URL.RawQuery)
+		question, err := newQuestion(resource, r)
 		var answer any
 		if err == nil {
 			answer, err = resource.Get(ctx, question)
@@ -105,7 +105,7 @@ func resourceHandler(options *Options, resource *Resource) http.Handler {
 // taking rejects a request with any other parameter.
 func taking(parameters params.Set, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		values, err := parameters.Parse(r.URL.RawQuery)
+		values, err := parameters.Parse(r)
 		if format := values.Get("format"); err == nil && format != "" && format != "json" && format != "text" {
 			err = fmt.Errorf("format must be json or text, not %.40q", format)
 		}

@@ -21,18 +21,11 @@ import (
 // topicsPerRequest bounds one DescribeConfigs and the metadata commands that follow from it.
 const topicsPerRequest = 100
 
-// copiedSettings follow the source. Replication, tiering and fsync settings describe a cluster and never do.
-var copiedSettings = []string{
-	"cleanup.policy", "retention.ms", "retention.bytes", "ringlog.retention.strict", "ringlog.retention.timestamp", "segment.bytes", "segment.ms",
-	"delete.retention.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "max.compaction.lag.ms", "max.message.bytes", "compression.type",
-	"message.timestamp.type", "message.timestamp.before.max.ms", "message.timestamp.after.max.ms", letterSetting,
-}
-
 // letterSetting makes brokers protect the copies in dead letters. A mirror never turns it off.
 const letterSetting = "errors.deadletterqueue.group.enable"
 
 // retentionSettings decide what is deleted, so a local default must never stand in for one of them.
-var retentionSettings = copiedSettings[:3]
+var retentionSettings = meta.MirroredSettings[:3]
 
 // polled is the outcome of the last poll for topics and groups.
 type polled struct {
@@ -246,12 +239,12 @@ func (s *Service) planTopic(m *meta.Mirror, remote *kmsg.MetadataResponseTopic, 
 		return nil // it has changed since the poll began
 	}
 	alteration := meta.ConfigAlteration{Scope: meta.ConfigOfTopic, Topic: local.ID}
-	for _, setting := range copiedSettings {
+	for _, setting := range meta.MirroredSettings {
 		if value, ok := settings[setting]; ok && local.Configs[setting] != value {
 			alteration.Changes = append(alteration.Changes, meta.ConfigChange{Name: setting, Value: value})
 		}
 	}
-	if slices.ContainsFunc(local.Mirror.Partitions, faulted) { // the source's retention must not delete what may be the only copy
+	if local.Mirror.KeepsSettings() { // the source's retention must not delete what may be the only copy
 		f.notef("topic %s keeps its settings, because a partition has stopped", name)
 	} else if len(alteration.Changes) > 0 {
 		changes.alter, changes.alteredName = append(changes.alter, alteration), append(changes.alteredName, name)
@@ -272,7 +265,7 @@ func settingsOf(described []kmsg.DescribeConfigsResponseResourceConfig) (setting
 	settings = map[string]string{"ringlog.retention.timestamp": "record"} // as Kafka counts; a Ringlog source says what it does
 	for _, config := range described {
 		key, _ := meta.TopicConfigKey(config.Name)
-		copied := slices.Contains(copiedSettings, config.Name) && config.Value != nil
+		copied := slices.Contains(meta.MirroredSettings, config.Name) && config.Value != nil
 		if copied && key.Check(*config.Value) == nil {
 			settings[config.Name] = *config.Value
 		} else if copied || config.Source == kmsg.ConfigSourceDynamicTopicConfig {
@@ -324,7 +317,7 @@ func (s *Service) applyChanges(ctx context.Context, m *meta.Mirror, changes *top
 		report("grown", changes.grown, applied.Errors, err)
 	}
 	if len(changes.alter) > 0 {
-		errs, err := s.broker.AlterConfigs(ctx, changes.alter, false)
+		errs, err := s.broker.AlterMirroredConfigs(ctx, changes.alter)
 		report("reconfigured", changes.alteredName, errs, err)
 	}
 }

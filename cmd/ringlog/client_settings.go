@@ -14,7 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/base/hostport"
+	"ringlog/meta"
 )
 
 // clientSetting is a setting of Kafka's clients that changes what a command does.
@@ -60,8 +62,9 @@ var clientSettings = map[string][]clientSetting{
 		{names: []string{"interceptor.classes"}, reason: "ringlog cannot run Java classes",
 			values: unchanged("io.confluent.monitoring.clients.interceptor.monitoringproducerinterceptor")},
 		{names: []string{"transactional.id"}, reason: "produce does not use transactions"},
-		{names: []string{"partitioner.class", "partitioner"}, unless: []string{"partition", "keep-partitions"}, reason: "produce partitions by the key's murmur2 hash",
-			values: unchanged("org.apache.kafka.clients.producer.internals.defaultpartitioner", "murmur2", "murmur2_random")},
+		partitionerSetting,
+		{names: []string{"partitioner.class"}, unless: []string{"partition", "keep-partitions"}, reason: "produce partitions by the key's murmur2 hash",
+			values: unchanged("org.apache.kafka.clients.producer.internals.defaultpartitioner")},
 		{names: []string{"partitioner.ignore.keys"}, unless: []string{"partition", "keep-partitions"}, reason: "produce partitions by key",
 			values: unchanged("false")},
 	},
@@ -87,7 +90,7 @@ func clientSettingNames(command *cobra.Command) (names []string) {
 // applyClientSettings sets the flags that the command line has left alone.
 func (app *application) applyClientSettings(command *cobra.Command) error {
 	flags := command.Flags()
-	if err := app.applyServers(flags); err != nil {
+	if err := cmp.Or(app.checkSpelling(command), app.applyServers(flags)); err != nil {
 		return err
 	}
 	for _, setting := range clientSettings[subcommandPath(command)] {
@@ -96,6 +99,9 @@ func (app *application) applyClientSettings(command *cobra.Command) error {
 			continue
 		}
 		flagValue, err := setting.translate(value, flags)
+		if other := setting.names[len(setting.names)-1]; !slices.Contains([]string{"", value}, app.auth.Setting(other)) {
+			err = fmt.Errorf("%s is the same setting, and has another value", other)
+		}
 		if err == nil && name == groupSetting {
 			err = checkFileGroup(value, flags)
 		}
@@ -113,6 +119,31 @@ func (app *application) applyClientSettings(command *cobra.Command) error {
 		}
 	}
 	return nil
+}
+
+// checkSpelling rejects a name in the client file that is a slip away from one that the command would apply.
+func (app *application) checkSpelling(command *cobra.Command) error {
+	applied := slices.Concat(clientauth.Names(), serversSettings, clientSettingNames(command))
+	for _, name := range app.auth.SettingNames() {
+		if slices.Contains(applied, name) {
+			continue
+		}
+		for _, meant := range applied {
+			if isSlip(name, meant) && !app.auth.HasSetting(meant) {
+				return &failure{exitUsage, fmt.Errorf("the client file has the unknown setting %s", printable(name)), "the closest name is " + meant}
+			}
+		}
+	}
+	return nil
+}
+
+// isSlip allows for case, other separators, and in a long name for one wrong letter or two swapped ones. Any more would
+// match other settings of Kafka's clients.
+func isSlip(name, meant string) bool {
+	name = strings.NewReplacer("_", ".", "-", ".").Replace(strings.ToLower(name))
+	distance := meta.EditDistance(name, meant)
+	swapped := distance == 2 && slices.Equal(slices.Sorted(slices.Values([]byte(name))), slices.Sorted(slices.Values([]byte(meant))))
+	return distance == 0 || len(meant) >= len(groupSetting) && (distance == 1 || swapped)
 }
 
 // clientSetting returns the first of a setting's names that has a value.

@@ -3,8 +3,11 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"ringlog/internal/auth/clientauth"
 )
 
 // applySettings parses a command line with a client file, and returns the value of a flag or the error.
@@ -51,9 +54,13 @@ func TestClientSettingsAreAppliedOrRejected(t *testing.T) {
 		{"enable.auto.commit=false", "consume", "group", ""},
 		{"enable.auto.commit=false\ngroup.id=g", "consume FILE", "group", "error: client setting enable.auto.commit=false"},
 		{"acks=1", "produce", "acks", "leader"},
+		{"acks=1", "produce -X request.required.acks=all", "acks", "error: client setting acks=1: request.required.acks is the same setting"},
 		{"sasl.mechanisms=\ncompression.codec=zstd", "perf produce", "codec", "zstd"},
-		{"partitioner=consistent_random", "produce", "acks", "error: client setting partitioner"},
-		{"partitioner=consistent_random", "produce -p 0", "acks", "all"},
+		{"partitioner=crc32", "produce", "acks", "error: client setting partitioner"},
+		{"partitioner=crc32", "produce -p 0", "acks", "all"},
+		{"ssl.crl.location=a\nclient.id=a\ngroup.instance.id=a\nGROUP_ID=a\ngroup.id=g", "consume FILE", "group", "g"},
+		{"security.protocol=PLAINTEXT", "topic list -X user=a -X pass=b", "brokers", "error: -X user has no effect"},
+		{"security.protocol=SASL_PLAINTEXT", "topic list -X user=a -X pass=b -X tls.ca=ca.pem", "brokers", "error: -X tls.ca has no effect"},
 		{shared, "produce", "acks", "error: client setting transactional.id=x"},
 		{shared, "produce -X transactional.id=", "acks", "all"},
 		{shared, "topic list", "brokers", "a:1,b:2"},
@@ -63,6 +70,22 @@ func TestClientSettingsAreAppliedOrRejected(t *testing.T) {
 		got := applySettings(t, c.text, c.line, c.flag)
 		if got != c.want && !(strings.HasPrefix(c.want, "error") && strings.HasPrefix(got, c.want)) {
 			t.Errorf("%s with %q: --%s is %q, want %q", c.line, c.text, c.flag, got, c.want)
+		}
+	}
+}
+
+func TestMisspelledClientSettingsAreRejected(t *testing.T) {
+	for command := range clientSettings {
+		for _, name := range slices.Concat(clientauth.Names(), serversSettings, clientSettingNames(findCommand(t, command))) {
+			slips := []string{strings.ToUpper(strings.ReplaceAll(name, ".", "_"))}
+			if name != "acks" {
+				slips = append(slips, name[1:], name[1:2]+name[:1]+name[2:], name+"x")
+			}
+			for _, slip := range slips {
+				if got := applySettings(t, slip+"=a", command, "brokers"); slip != name && !strings.Contains(got, "unknown setting") {
+					t.Errorf("%s ignores %s", command, slip)
+				}
+			}
 		}
 	}
 }

@@ -33,8 +33,6 @@ func newClusterBalance(app *application) *cobra.Command {
 	command.Flags().IntVarP(&goal.Replicas, "replication-factor", "r", 0, "change the replication factor to this `number`")
 	command.Flags().StringSliceVarP(&goal.Topics, "topic", "t", nil, "move only this `topic`; may be repeated")
 	throttle, cancel := moveFlags(command)
-	command.MarkFlagsMutuallyExclusive("cancel", "topic")
-	command.MarkFlagsMutuallyExclusive("cancel", "replication-factor")
 	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, _ []string) error {
 		if command.Flags().Changed("replication-factor") && goal.Replicas < 1 {
 			return usageErrorf("--replication-factor must be at least 1")
@@ -70,7 +68,6 @@ func newClusterDecommission(app *application) *cobra.Command {
 	}
 	dryRun := command.Flags().Bool("dry-run", false, "show the plan and change nothing")
 	throttle, cancel := moveFlags(command)
-	command.MarkFlagsMutuallyExclusive("cancel", "dry-run")
 	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, arguments []string) error {
 		ids, err := parseBrokerIDs(arguments)
 		if err != nil {

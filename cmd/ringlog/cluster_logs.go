@@ -77,8 +77,6 @@ func newClusterLogsAdopt(app *application) *cobra.Command {
 	flags.StringSliceVar(&request.IDs, "log", nil, "`id` of a log to adopt in place of the most complete one (repeatable)")
 	flags.BoolVar(&request.Partial, "partial", false, "go on although some brokers do not respond or have an offline disk")
 	flags.BoolVar(&request.DryRun, "dry-run", false, "show the chosen logs, but change nothing")
-	command.MarkFlagsMutuallyExclusive("all", "as")
-	command.MarkFlagsMutuallyExclusive("all", "log")
 	app.runsOnUnlistedLogs(command, func(send sendUnlisted, arguments []string) error {
 		if *all {
 			return app.adoptAll(send, request)

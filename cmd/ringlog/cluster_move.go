@@ -23,7 +23,6 @@ func newClusterMove(app *application) *cobra.Command {
 	cancel := command.Flags().Bool("cancel", false, "cancel the partition's move")
 	command.MarkFlagsOneRequired("partition")
 	command.MarkFlagsOneRequired("to", "cancel")
-	command.MarkFlagsMutuallyExclusive("to", "cancel")
 	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, arguments []string) error {
 		if *cancel {
 			if err := cluster.CancelMove(ctx, arguments[0], *partition); err != nil {

@@ -464,7 +464,7 @@ func newConfigSet(app *application) *cobra.Command {
 cluster metadata, and override the broker's flags, environment and file.
 A broker's log-level is the exception: it lasts until that broker restarts.
 
-On a terminal, asks for confirmation if the change deletes records.`,
+Asks for confirmation if the change deletes records; scripts must then pass --yes.`,
 		Example: `  ringlog config set topic orders retention.ms=86400000 segment.ms=3600000
   ringlog config set topic orders --unset retention.ms
   ringlog config set broker all log.retention.ms=604800000 --dry-run

@@ -40,10 +40,9 @@ func (t configTarget) retentionChange(alterations []kadm.AlterConfig) retention.
 	return retention.Change{}
 }
 
-// confirmSettings asks on a terminal before a change of settings that deletes records. A dry run only shows them.
+// confirmSettings asks before a change of settings that deletes records. A dry run only shows them.
 func (app *application) confirmSettings(ctx context.Context, change retention.Change, dryRun, yes bool) error {
-	asks := app.interactive && !yes
-	if !change.MayDelete() || !asks && !dryRun {
+	if !change.MayDelete() || yes && !dryRun {
 		return nil
 	}
 	return app.withClientAndAdmin(ctx, func(client *kgo.Client, _ *kadm.Client) error {

@@ -61,6 +61,14 @@ func (s settingsSite) decline(line string, want ...string) {
 		s.t.Errorf("%s: exit code %d, want a question: %t\n%s", line, code, asks, question)
 	}
 	requireAll(s.t, question, want...)
+	if asks { // without a terminal, an answer on standard input is not enough
+		s.interactive = false
+		_, question, code = s.execute(s.t, strings.NewReader("y\n"), strings.Fields(line)...)
+		if code != exitUsage {
+			s.t.Errorf("%s: exit code %d without a terminal", line, code)
+		}
+		requireAll(s.t, question, append(want, "--yes")...)
+	}
 }
 
 func TestTopicSettingsThatDeleteRecordsAsk(t *testing.T) {
@@ -97,7 +105,7 @@ func TestTopicSettingsThatDeleteRecordsAsk(t *testing.T) {
 
 	s.decline("topic alter ahead --set retention.ms=7 --yes")
 	s.decline("config set topic backfill retention.ms=7 --yes")
-	s.do("topic alter orders --set retention.ms=7")
+	s.do("topic alter orders --set retention.ms=7 --yes")
 	for _, topic := range []string{"ahead", "backfill", "orders"} {
 		requireAll(t, s.do("config get topic "+topic+" retention.ms"), "retention.ms=7\n")
 	}

@@ -171,7 +171,7 @@ func offsetsByPartition(offsets []int64) map[int32]int64 {
 
 func (n *nativeConsume) config() client.ConsumerConfig {
 	config := client.ConsumerConfig{Group: n.group, ManualCommit: true, ReuseRecords: true, MaxPollRecords: pollRecordsMax, Partitions: map[client.TopicPartition]client.Position{}}
-	if n.pipe != nil { // the pipe has its own timeout, and a slow reader may need long for one poll
+	if n.pipe != nil && n.group != "" { // the pipe has its own timeout, and a slow reader may need long for one poll
 		config.MaxPollInterval = math.MaxInt64
 	}
 	if n.group != "" || n.follows() && len(n.partitions) == 0 {

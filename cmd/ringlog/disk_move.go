@@ -40,7 +40,6 @@ func newDiskMove(app *application) *cobra.Command {
 		return goal
 	})
 	command.MarkFlagsOneRequired("to", "cancel")
-	command.MarkFlagsMutuallyExclusive("to", "cancel")
 	return command
 }
 
@@ -65,7 +64,6 @@ func (app *application) movesReplicas(command *cobra.Command, cancelHelp string,
 	broker := command.Flags().String("broker", "", "the broker's `id`; needed if several are running")
 	dryRun := command.Flags().Bool("dry-run", false, "show the plan and change nothing")
 	cancel := command.Flags().Bool("cancel", false, cancelHelp)
-	command.MarkFlagsMutuallyExclusive("cancel", "dry-run")
 	app.clientFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) (err error) {
 		goal := goalOf(arguments[0])

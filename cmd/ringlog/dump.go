@@ -85,12 +85,7 @@ so log tails and the journal are then not verified.`,
 		if d.to < 0 {
 			d.to = math.MaxInt64
 		}
-		switch {
-		case d.verify && len(what) > 0:
-			return usageErrorf("--verify checks the whole of --data-dir and takes no other argument")
-		case d.verify && d.hex, d.records && d.hex:
-			return usageErrorf("--hex cannot be used with --records or --verify")
-		case d.limit < 0 || d.from < 0:
+		if d.limit < 0 || d.from < 0 {
 			return usageErrorf("--limit and --from must not be negative")
 		}
 		d.dataDir = app.chooseDataDir(ctx, command)

@@ -52,9 +52,6 @@ func (app *application) mirrorCommand(command *cobra.Command, request *mirror.Re
 		if len(arguments) > 0 {
 			request.Name = arguments[0]
 		}
-		if command.Flags().Changed("topics") && request.Select == "" && request.TopicPattern == nil {
-			return usageErrorf("--topics is empty")
-		}
 		return run(ctx, client)
 	})
 }

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"slices"
+	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 
 	"ringlog/server/servertest"
 )
@@ -20,6 +24,37 @@ func TestNamesThatCannotMatchAreRejected(t *testing.T) {
 	s.expect("quota list --json", "", exitOK, "[]")
 	s.expect("quota set --user alice producer_byte_rate=1MB", "", exitOK)
 	s.expect("quota delete --user User:alice producer_byte_rate", "", exitOK, "nothing to delete")
+}
+
+// Every flag that names a principal, a resource or the subject of a quota rejects a pattern.
+func TestEveryAccessFlagRejectsAPattern(t *testing.T) {
+	s := newTerminal(t, servertest.Start(t, servertest.Options{Settings: map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}}))
+	for name, rest := range map[string]string{
+		"acl create":   "--deny-principal eve --operation all --cluster",
+		"quota set":    "producer_byte_rate=1MB",
+		"token create": "",
+	} {
+		findCommand(t, name).LocalFlags().VisitAll(func(flag *pflag.Flag) {
+			if !strings.HasPrefix(flag.Value.Type(), "string") || slices.Contains(flagsOfEveryMode, flag.Name) {
+				return
+			}
+			for _, value := range []string{"pay*", "a,b"} {
+				if value == "a,b" && flag.Value.Type() == "stringSlice" {
+					continue
+				}
+				line := name + " " + rest + " --" + flag.Name + " " + value
+				if _, complaint, code := s.execute(t, strings.NewReader(""), strings.Fields(line)...); code == exitOK || name == "token create" && code != exitUsage {
+					t.Errorf("%s: exit code %d\n%s", line, code, complaint)
+				}
+			}
+		})
+	}
+	for _, name := range []string{"User:dave", "dev*", "*", "a,b"} {
+		s.expect("user create --password-stdin "+name, "long-password", exitUsage, name)
+	}
+	s.expect("acl create --deny-principal eve --operation write --group billing", "", exitUsage, "no request needs Write")
+	s.expect("user list --json", "", exitOK, "[]")
 }
 
 func TestCreationNamesHowAnExistingTopicDiffers(t *testing.T) {

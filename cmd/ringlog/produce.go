@@ -33,6 +33,12 @@ type produceFlags struct {
 	linger         time.Duration
 	lingerGiven    bool
 	schemas        produceSchemas
+	placement      placement
+}
+
+// choosesPartitions reports whether every record has its partition before the client gets it.
+func (f produceFlags) choosesPartitions() bool {
+	return f.partition >= 0 || f.keepPartitions || f.placement.choose != nil
 }
 
 func newProduce(app *application) *cobra.Command {
@@ -57,7 +63,9 @@ With --acks all, the default, records are reported once they are durable and are
 not duplicated by a broker restart. The topic must exist, regardless of
 auto.create.topics.enable.
 
-acks and compression.type in --command-config or -X stand for --acks and --codec.`,
+acks and compression.type in --command-config or -X stand for --acks and --codec.
+Keys are placed as by Java clients, unless the setting partitioner names one of
+librdkafka's. To send keys, a librdkafka file must have that setting.`,
 		Example: `  echo 'order-1:paid' | ringlog produce orders --key-delimiter :
   ringlog produce orders --codec zstd < orders.txt
   ringlog consume orders --until end --json | ringlog produce orders-copy --input json
@@ -87,6 +95,7 @@ acks and compression.type in --command-config or -X stand for --acks and --codec
 }
 
 func (app *application) produce(ctx context.Context, topic string, f produceFlags) error {
+	f.placement = app.placement(f)
 	options, err := f.options()
 	if err != nil {
 		return err
@@ -117,6 +126,7 @@ func (app *application) produce(ctx context.Context, topic string, f produceFlag
 	if err != nil {
 		return err
 	}
+	records.placement.partitions = len(partitions)
 	records.readTopicLimits(ctx, admin)
 	batchBytes.Store(records.batchBytes)
 	receipt := receipt{topic: topic, unknownOffsets: unanswered}
@@ -214,14 +224,11 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 	if f.input != "lines" && f.input != "json" && f.input != "whole" {
 		return nil, usageErrorf("--input %q is not one of lines, json, whole", f.input)
 	}
-	if f.key != nil && f.keyDelimiter != "" {
-		return nil, usageErrorf("--key cannot be used with --key-delimiter")
-	}
-	if f.keepPartitions && f.input != "json" {
-		return nil, usageErrorf("--keep-partitions needs --input json")
-	}
 	if f.partition < -1 {
 		return nil, usageErrorf("--partition %d is negative; -1 chooses by key", f.partition)
+	}
+	if f.linger < 0 {
+		return nil, usageErrorf("--linger %s is negative", f.linger)
 	}
 	if f.batchBytes < 1024 {
 		return nil, usageErrorf("--batch-bytes %d is below the minimum of 1024", f.batchBytes)
@@ -235,7 +242,7 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 		// what is in flight cannot store anything twice.
 		kgo.AllowIdempotentProduceCancellation(),
 	}
-	if f.partition >= 0 || f.keepPartitions {
+	if f.choosesPartitions() {
 		options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
 	acks, err := acksNamed(f.acks)

@@ -183,6 +183,9 @@ func (r *recordReader) finish(record *kgo.Record) (*kgo.Record, error) {
 		return nil, &failure{exitRefused, fmt.Errorf("the record has no key, which compacted topic %q requires", r.topic),
 			`set keys with --key, --key-delimiter, or "key" in --input json`}
 	}
+	if err := r.placement.place(record, r.batchBytes); err != nil {
+		return nil, err
+	}
 	return record, nil
 }
 

@@ -29,13 +29,14 @@ func (app *application) produceNative(ctx context.Context, records *recordReader
 	if records.compacted = topic.Compacted; records.codec == "none" {
 		records.batchBytes = int32(min(int(records.batchBytes), topic.MaxBatchBytes+batchPrefixBytes))
 	}
+	records.placement.partitions = topic.Partitions
 	var linger time.Duration
 	if records.lingerGiven {
 		linger = records.linger
 	}
 	producer, err := c.NewProducer(ctx, client.ProducerConfig{
 		Acks: perf.NativeAcks(acks), Compression: records.codec, BatchBytes: int(records.batchBytes), BufferBytes: max(produceBufferBytes, 2*int(records.batchBytes)),
-		ManualPartition: records.partition >= 0 || records.keepPartitions, Linger: linger, DeliveryTimeout: app.timeout + linger, MaxBlock: math.MaxInt64,
+		ManualPartition: records.choosesPartitions(), Linger: linger, DeliveryTimeout: app.timeout + linger, MaxBlock: math.MaxInt64,
 	})
 	if err != nil {
 		return err

@@ -50,8 +50,6 @@ the letters from there on instead, even those that are no longer dead.
 	flags.StringVar(&to, "to", "", "`topic` that receives the letter's copy if the source record has expired")
 	flags.BoolVar(&job.SkipExpired, "skip-expired", false, "skip letters whose source has expired and that are not republished")
 	flags.BoolVar(&job.Execute, "execute", false, "re-drive; without it nothing is changed")
-	command.MarkFlagsMutuallyExclusive("source", "skip-expired")
-	command.MarkFlagsMutuallyExclusive("source", "to") // a selection may not move the position, so a later run would republish again
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		job.Group, job.Patience, job.Again = arguments[0], app.timeout, from != ""
 		if sources == nil {

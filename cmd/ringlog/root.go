@@ -112,6 +112,7 @@ errors, 130 interrupted.`,
 	acceptUnits(root)
 	acceptAliases(root) // after acceptUnits, so that both names share one parser
 	acceptYes(root)
+	rejectRepeats(root)
 	app.complete(root)
 	fitHelp(root)
 	return root
@@ -130,6 +131,9 @@ func addGroup(parent *cobra.Command, heading string, commands ...*cobra.Command)
 // an exit code.
 func (app *application) runs(function func(ctx context.Context, arguments []string) error) func(*cobra.Command, []string) error {
 	return func(command *cobra.Command, arguments []string) error {
+		if err := checkFlags(command, arguments); err != nil {
+			return err
+		}
 		app.timeoutGiven = command.Flags().Changed("timeout")
 		if err := function(command.Context(), arguments); err != nil {
 			return app.adviseInContainer(command.Context(), app.explain(err))

@@ -109,6 +109,9 @@ applies to each 500, and progress is shown on standard error.`,
 			if !found || name == "" {
 				return usageErrorf("--set %q is not name=value", config)
 			}
+			if values[name] != nil {
+				return usageErrorf("configuration name %q is repeated", name)
+			}
 			value, err := units.Setting(name, value)
 			if err != nil {
 				return usageErrorf("%s: %w", name, err)

@@ -39,8 +39,8 @@ func newTopicAlter(app *application) *cobra.Command {
 		Use:   "alter TOPIC...",
 		Short: "Change the configuration and the number of partitions of topics",
 		Long: `Change the configuration and partition count of topics. Changes apply
-immediately, without a restart. On a terminal, asks for confirmation if the
-change deletes records.
+immediately, without a restart. Asks for confirmation if the change deletes
+records; scripts must then pass --yes.
 
 The partition count can only grow. Producers choose partition hash(key) modulo
 the count, so most keys move while their earlier records stay in place. The
@@ -65,7 +65,7 @@ confirmation; scripts must pass --yes.`,
 		if len(alteration.configs) == 0 && alteration.partitions == 0 {
 			return usageErrorf("no change given: use --partitions, --set, --unset, --append or --subtract")
 		}
-		if alteration.partitions < 0 {
+		if flags.Changed("partitions") && alteration.partitions < 1 {
 			return usageErrorf("--partitions %d is not a valid partition count", alteration.partitions)
 		}
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {

@@ -213,15 +213,16 @@ func (app *application) confirmGrowth(ctx context.Context, growths []growth, alt
 	}
 	fmt.Fprint(app.errorOutput, "Earlier records do not move: consumers may read a key's new records before its old ones.\n"+
 		"It cannot be undone.")
-	if !app.interactive {
-		fmt.Fprintln(app.errorOutput)
-		return &failure{exitUsage, errors.New("nothing was changed: confirmation requires a terminal"), "to add the partitions: --yes; to preview: --dry-run"}
-	}
 	return app.goOn(ctx, "nothing was changed")
 }
 
 // goOn ends a sentence with a question to whoever sits at the terminal. Any answer but yes is a failure that says what was left undone.
+// So is the lack of a terminal, as under ssh or kubectl exec.
 func (app *application) goOn(ctx context.Context, undone string) error {
+	if !app.interactive {
+		fmt.Fprintln(app.errorOutput)
+		return &failure{exitUsage, errors.New(undone + ": confirmation requires a terminal"), "to confirm: --yes; to preview: --dry-run"}
+	}
 	fmt.Fprint(app.errorOutput, " Continue? [y/N] ")
 	var answer string
 	read := make(chan error, 1)

@@ -17,7 +17,7 @@ import (
 func TestAQuestionEndsWithAnInterrupt(t *testing.T) {
 	keyboard, _ := io.Pipe() // on which nobody types
 	defer keyboard.Close()
-	app := &application{environment: environment{input: keyboard, errorOutput: io.Discard}}
+	app := &application{environment: environment{input: keyboard, errorOutput: io.Discard, interactive: true}}
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	f, is := errors.AsType[*failure](app.goOn(ctx, "nothing was deleted"))

@@ -184,7 +184,7 @@ func TestStoreLeavesTheNextOneAtItsPathAlone(t *testing.T) {
 		}
 		s, l := openEvents(t, dir)
 		appendWords(t, l, "a")
-		if err := oldLog.SetRetention(t.Context(), 0, 1); (err == nil) != (name == "renamed") {
+		if err := oldLog.SetRetention(t.Context(), 0, 1<<20); (err == nil) != (name == "renamed") {
 			t.Errorf("%s: a change of the old store returns %v", name, err)
 		}
 		_ = old.Close() // it fails without its files

@@ -160,9 +160,12 @@ func (l *Log) TrimFront(ctx context.Context, offset int64) error {
 // whichever comes first. Zero is no limit, and the default for both. The setting is durable. Records go in whole files,
 // checked every few seconds, so they stay longer than the limits require: by a quarter of maxAge, and by a quarter of
 // maxBytes or 1 MiB. Files from before the call have up to 64 MiB.
+//
+// A limit that looks like a number without its unit is ErrInvalid: a maxAge below a minute must be whole seconds, and
+// maxBytes must be at least 64 KiB.
 func (l *Log) SetRetention(ctx context.Context, maxAge time.Duration, maxBytes int64) error {
-	if maxAge < 0 || maxBytes < 0 {
-		return fmt.Errorf("%w: a retention of %v and %d bytes is negative", ErrInvalid, maxAge, maxBytes)
+	if err := checkRetention(maxAge, maxBytes); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	if err := l.enter(ctx, exclusive); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"ringlog/engine/disk/backend"
 	"ringlog/engine/readcache"
 	"ringlog/engine/storedir"
+	"ringlog/internal/base/units"
 )
 
 // Options configures a [Store]. The zero value works, and each field may change from one [Open] to the next.
@@ -54,6 +55,7 @@ const (
 	segmentBytesMin, segmentBytesMax = 1 << 20, 64 << 20
 	segmentsPerRetention             = 4
 	retentionInterval                = 2 * time.Second
+	retentionBytesMin                = 64 << 10
 )
 
 func (o Options) withDefaults() (Options, error) {
@@ -112,6 +114,19 @@ func (o Options) engineOptions(root string) engine.Options {
 		KeepTail:            func(tail engine.TornTail) error { return keepTail(root, tail, o.Logger) },
 		Logger:              o.Logger,
 	}
+}
+
+// checkRetention rejects the limits that a forgotten unit produces. Thirty days in milliseconds are 2.592 seconds.
+func checkRetention(maxAge time.Duration, maxBytes int64) error {
+	switch {
+	case maxAge < 0 || maxBytes < 0:
+		return fmt.Errorf("a retention of %v and %d bytes is negative", maxAge, maxBytes)
+	case maxBytes > 0 && maxBytes < retentionBytesMin:
+		return fmt.Errorf("maxBytes is %d bytes, and the minimum is 64 KiB", maxBytes)
+	case maxAge > time.Second && maxAge < time.Minute && maxAge%time.Second != 0:
+		return fmt.Errorf("maxAge is %v, and below a minute it must be whole seconds; a time.Duration needs a unit, such as time.Hour", maxAge)
+	}
+	return units.CheckUnit("maxAge", maxAge, time.Second)
 }
 
 // logConfig makes segments a fraction of the retention, so that a log exceeds it by little.

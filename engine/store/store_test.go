@@ -110,6 +110,10 @@ func TestInvalidArgumentsChangeNothing(t *testing.T) {
 	expectError(t, errorOf(l.Append(ctx, make([]byte, 1<<20), make([]byte, 1<<20))), ErrTooLarge)
 	expectError(t, l.SetRetention(ctx, -1, 0), ErrInvalid)
 	expectError(t, l.SetRetention(ctx, 0, -1), ErrInvalid)
+	for _, withoutUnit := range []time.Duration{7, 7 * 86400, 7 * 86400_000, 30 * 86400_000, 365 * 86400_000} {
+		expectError(t, l.SetRetention(ctx, withoutUnit, 0), ErrInvalid)
+	}
+	expectError(t, l.SetRetention(ctx, 0, 500), ErrInvalid)
 	expectError(t, l.TrimFront(ctx, 3), ErrOutOfRange)
 	must(t, l.TrimFront(ctx, -1))
 	for _, offset := range []int64{-1, 3} {
@@ -295,7 +299,7 @@ func TestRetentionIsDurableAndRemovesWholeFiles(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
 	s, l := openEvents(t, dir)
 	aged, err := s.CreateLog(ctx, "aged")
-	must(t, errors.Join(err, l.SetRetention(ctx, 0, retained), aged.SetRetention(ctx, time.Nanosecond, 0), s.Close()))
+	must(t, errors.Join(err, l.SetRetention(ctx, 0, retained), aged.SetRetention(ctx, time.Second, 0), s.Close()))
 	s, l = openEvents(t, dir)
 	aged, err = s.OpenLog("aged")
 	must(t, err)

@@ -120,7 +120,7 @@ func (x *exchange) dispatch(methods map[string]route) (err error) {
 		x.w.Header().Set("Allow", allowed)
 		return fail(codeMethod, "this path takes %s", allowed)
 	}
-	if x.query, err = params.Texts(route.parameters...).Parse(x.r.URL.RawQuery); err != nil {
+	if x.query, err = params.Texts(route.parameters...).Parse(x.r); err != nil {
 		return invalid("%v", err)
 	}
 	if err := x.login(); err != nil {

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"net/http"
@@ -42,6 +43,9 @@ func decodeBody[T any](x *exchange) (value T, err error) {
 		}
 		if _, err := decoder.Token(); err != io.EOF {
 			return invalid("malformed body: data follows the JSON object")
+		}
+		if !jsontext.Value(body).IsValid(jsontext.AllowInvalidUTF8(true)) { // the decoder has accepted all else
+			return invalid("malformed body: a field is repeated")
 		}
 		return nil
 	})

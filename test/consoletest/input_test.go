@@ -15,10 +15,11 @@ import (
 )
 
 // send returns the status and the body of a response. A POST has its parameters in the address.
-func send(t testing.TB, method, address string) (int, string) {
+func send(t testing.TB, method, address string, body ...string) (int, string) {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), method, address, nil)
+	request, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(strings.Join(body, "")))
 	must(t, err)
+	request.Header.Set("Content-Type", "application/json")
 	request.SetBasicAuth("admin", testPassword)
 	response, err := http.DefaultTransport.RoundTrip(request)
 	must(t, err)
@@ -64,6 +65,12 @@ func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
 			if status != http.StatusBadRequest || !strings.Contains(text, "no-such-name") {
 				t.Errorf("%s %s: status %d, which ignores the parameter", method, address, status)
 			}
+			if method != http.MethodGet {
+				continue
+			}
+			if status, text := send(t, method, address, "limit=1"); status != http.StatusBadRequest || !strings.Contains(text, "not in a body") {
+				t.Errorf("GET %s: status %d, which ignores the body", address, status)
+			}
 		}
 	}
 	if routes < 200 {
@@ -71,23 +78,27 @@ func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
 	}
 	t.Log(routes, "routes")
 
+	if status, text := send(t, http.MethodPost, "http://"+frontend+"/v1/topics", `{"name": "a", "name": "b"}`); status != http.StatusBadRequest || !strings.Contains(text, "repeated") {
+		t.Errorf("a repeated field: status %d, %s", status, text)
+	}
 	const acl = "POST /v1/console/create-acl?principal=bob&"
 	for request, want := range map[string]string{
-		"GET /v1/lag?cluster=1":                                                 "true or false",
-		"GET /v1/broker?limit=1":                                                "no parameters",
-		"GET /v1/topics?limit=1;after=t":                                        "malformed",
-		"GET /readyz?wait=30s":                                                  "unknown parameter",
-		"GET /healthz?format=yaml":                                              "json or text",
-		"GET /v1/console/records?topic=t&committed=0":                           "true or false",
-		"GET /v1/console/records-export?topic=t&limit=1":                        "unknown parameter",
-		"POST /v1/console/produce?topic=t&tombstone=1":                          "true or false",
-		"POST /v1/console/produce?topic=t&value=a&value=b":                      "repeated",
-		"POST /v1/console/produce?topic=t&value-version=2":                      "need value-subject",
-		"POST /v1/console/create-topic?topic=a&topic=b":                         "repeated",
-		"POST /v1/console/create-topic?topic=c&submission=1-1":                  "unknown parameter",
-		acl + "preset=consumer&topic=t&group=g&operation=describe":              "no effect",
-		acl + "preset=reader&resource_type=topic&resource_name=t&operation=all": "preset must be",
-		acl + "resource_type=topic&resource_name=*&topic=t&operation=read":      "no effect",
+		"GET /v1/lag?cluster=1":                            "true or false",
+		"GET /v1/broker?limit=1":                           "no parameters",
+		"GET /v1/topics?limit=1;after=t":                   "malformed",
+		"GET /readyz?wait=30s":                             "unknown parameter",
+		"GET /healthz?format=yaml":                         "json or text",
+		"GET /v1/console/records?topic=t&committed=0":      "true or false",
+		"GET /v1/console/records-export?topic=t&limit=1":   "unknown parameter",
+		"POST /v1/console/produce?topic=t&tombstone=1":     "true or false",
+		"POST /v1/console/produce?topic=t&value=a&value=b": "repeated",
+		"POST /v1/console/produce?topic=t&value-version=2": "need value-subject",
+		"POST /v1/console/create-topic?topic=d&config=retention.ms=1d&config=retention.ms=2d": "repeated",
+		"POST /v1/console/create-topic?topic=a&topic=b":                                       "repeated",
+		"POST /v1/console/create-topic?topic=c&submission=1-1":                                "unknown parameter",
+		acl + "preset=consumer&topic=t&group=g&operation=describe":                            "no effect",
+		acl + "preset=reader&resource_type=topic&resource_name=t&operation=all":               "preset must be",
+		acl + "resource_type=topic&resource_name=*&topic=t&operation=read":                    "no effect",
 	} {
 		method, path, _ := strings.Cut(request, " ")
 		if status, text := send(t, method, "http://"+s.AdminAddress+path); status != http.StatusBadRequest || !strings.Contains(text, want) {

@@ -117,7 +117,7 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 		s.fillSegments(topic, "")
 	}
 	s.fillSegments("compacted", "--config cleanup.policy=compact --config min.compaction.lag.ms=3600000")
-	s.run("config set topic later cleanup.policy=compact min.compaction.lag.ms=3600000", "")
+	s.run("config set topic later cleanup.policy=compact min.compaction.lag.ms=3600000 --yes", "")
 	topics, err := kadm.NewClient(s.client()).ListTopics(t.Context())
 	must(t, err)
 	must(t, s.AwaitInSync(t.Context()))

@@ -232,7 +232,7 @@ func siteWithARestoredLog(t *testing.T) (*site, *devcluster.Node) {
 	log, backup := filepath.Dir(segmentFiles(t, "orders", n.DataDir)[0]), t.TempDir()
 	must(t, os.CopyFS(backup, os.DirFS(log)))
 	must(t, n.Start(t.Context()))
-	s.run("config set topic orders min.compaction.lag.ms=0", "")
+	s.run("config set topic orders min.compaction.lag.ms=0 --yes", "")
 	s.awaitTotal("ringlog_engine_compaction_dropped_records_total", 3*2)
 	must(t, n.Stop())
 	must(t, errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(backup))))
@@ -388,7 +388,7 @@ func TestPatchExposesNoAbortedRecord(t *testing.T) {
 	}
 	s.produceLarge(s.client(), "orders", fourSegments)
 	must(t, s.AwaitInSync(t.Context()))
-	s.run("config set topic orders min.compaction.lag.ms=0", "")
+	s.run("config set topic orders min.compaction.lag.ms=0 --yes", "")
 	hasAborted := func(n *devcluster.Node) bool {
 		return slices.ContainsFunc(storedBatches(t, segmentFiles(t, "orders", n.DataDir)), func(b storedBatch) bool { return bytes.Contains(b.Batch, []byte("aborted")) })
 	}

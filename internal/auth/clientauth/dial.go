@@ -21,6 +21,8 @@ type Config struct {
 	SASL sasl.Mechanism
 	// Ambient says that Kerberos credentials come from the process: its default ticket cache or its JAAS file.
 	Ambient bool
+	// Librdkafka says that the file has a name which only librdkafka reads, and none which only Java reads.
+	Librdkafka bool
 
 	user, password, token string // for HTTP
 	values                map[string]string

@@ -12,33 +12,36 @@ import (
 
 // Names that only one of the two kinds of client reads. They decide the syntax of a file.
 var (
-	librdkafkaNames = []string{userKey, passwordKey, principalKey, keytabKey, "sasl.mechanisms", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location"}
-	javaPrefixes    = []string{jaasKey, "ssl.truststore.", "ssl.keystore.type", kafkaconf.ProvidersSetting}
+	librdkafkaNames = []string{userKey, passwordKey, principalKey, keytabKey, "sasl.mechanisms", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location",
+		"ssl.ca.pem", "enable.ssl.certificate.verification", "metadata.broker.list", "broker.address.family", "api.version.request", "socket.keepalive.enable",
+		"socket.nagle.disable", "request.required.acks", "compression.codec", "message.timeout.ms", "message.send.max.retries", "batch.num.messages",
+		"queue.buffering.max.ms", "queue.buffering.max.messages", "queue.buffering.max.kbytes", "statistics.interval.ms", "enable.partition.eof"}
+	javaPrefixes = []string{jaasKey, "ssl.truststore.", "ssl.keystore.type", kafkaconf.ProvidersSetting}
 )
 
 // readFile reads a client's configuration in Java's or librdkafka's syntax, and resolves the
 // placeholders of the config providers that it lists.
-func readFile(path string, environment []string) ([]kafkaconf.Property, error) {
+func readFile(path string, environment []string) (list []kafkaconf.Property, isLibrdkafka bool, err error) {
 	text, err := kafkaconf.ReadText(path)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if list, ok := parseLibrdkafka(text); ok {
-		return list, nil
+		return list, true, nil
 	}
-	list, err := kafkaconf.ParseProperties(text)
+	list, err = kafkaconf.ParseProperties(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, false, fmt.Errorf("%s: %w", path, err)
 	}
 	providers := kafkaconf.NewProviders(list, environment)
 	for i, p := range list {
 		expanded, err := providers.Expand(p.Value)
 		if err != nil && err != kafkaconf.ErrNoProvider && set(map[string]string{}, p.Name, "") {
-			return nil, fmt.Errorf("%s: %s: %w", path, p.Name, err)
+			return nil, false, fmt.Errorf("%s: %s: %w", path, p.Name, err)
 		}
 		list[i].Value = expanded
 	}
-	return list, nil
+	return list, false, nil
 }
 
 // parseLibrdkafka reads lines of name=value without escapes. ok is false if the file has another

@@ -34,6 +34,8 @@ const (
 var keys = []string{protocolKey, mechanismKey, userKey, passwordKey, tokenKey, jaasKey, hostCheckKey,
 	tokenAuthKey, pemstore.Keystore, pemstore.KeyFile, pemstore.Key, pemstore.Chain, pemstore.Truststore, pemstore.Certificates}
 
+var protocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
+
 // storeKeys do not turn TLS on. The types are accepted and not needed.
 var storeKeys = []string{pemstore.KeystorePassword, pemstore.KeyPassword, pemstore.TruststorePassword, "ssl.keystore.type", "ssl.truststore.type"}
 
@@ -52,8 +54,11 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 // LoadWith is Load for a caller that reads further settings, whose names the overrides may then have too.
 func LoadWith(further []string, path string, overrides []string, environment ...string) (Config, error) {
 	values := map[string]string{}
+	var isLibrdkafka bool
 	if path != "" {
-		file, err := readFile(path, environment)
+		var file []kafkaconf.Property
+		var err error
+		file, isLibrdkafka, err = readFile(path, environment)
 		if err != nil {
 			return Config{}, err
 		}
@@ -70,14 +75,44 @@ func LoadWith(further []string, path string, overrides []string, environment ...
 			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(further, slices.Sorted(maps.Keys(aliases)), keys, storeKeys, kerberosKeys), ", "))
 		}
 	}
+	if err := checkLayers(values[protocolKey], overrides); err != nil {
+		return Config{}, err
+	}
 	ownLogin := values[jaasKey]
 	if err := addLoginFile(values, environment); err != nil {
 		return Config{}, err
 	}
 	c, err := configOf(values, environment)
 	c.Ambient = c.Ambient || usesKerberos(values) && values[jaasKey] != ownLogin
-	c.values = values
+	c.values, c.Librdkafka = values, isLibrdkafka
 	return c, err
+}
+
+// checkLayers rejects an override for TLS or SASL if the protocol turns that off. In a file, as in Kafka, such a setting is unused.
+func checkLayers(protocol string, overrides []string) error {
+	protocol = strings.ToUpper(protocol)
+	for _, override := range overrides {
+		name, value, _ := strings.Cut(override, "=")
+		layer, _, _ := strings.Cut(strings.ToUpper(cmp.Or(aliases[name], name)), ".")
+		if value != "" && (layer == "SSL" || layer == "SASL") && slices.Contains(protocols, protocol) && !strings.Contains(protocol, layer) {
+			return fmt.Errorf("-X %s has no effect, because %s is %s; use a protocol with %s", name, protocolKey, protocol, layer)
+		}
+	}
+	return nil
+}
+
+// Names returns the settings for TLS and SASL that Java and librdkafka read.
+func Names() []string {
+	return slices.Concat(keys, storeKeys, kerberosKeys, []string{"sasl.mechanisms", "ssl.ca.location", "ssl.certificate.location"})
+}
+
+// SettingNames returns the names that the file and the overrides have, in order.
+func (c Config) SettingNames() []string { return slices.Sorted(maps.Keys(c.values)) }
+
+// HasSetting reports whether the file or an override has a name, even with an empty value.
+func (c Config) HasSetting(name string) bool {
+	_, found := c.values[cmp.Or(aliases[name], name)]
+	return found
 }
 
 // Setting returns the value that the file or an override gives any name, or "".
@@ -115,7 +150,7 @@ func (c Config) Explain(err error) error {
 
 func configOf(values map[string]string, environment []string) (c Config, err error) {
 	protocol := strings.ToUpper(values[protocolKey])
-	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
+	if protocol != "" && !slices.Contains(protocols, protocol) {
 		return c, fmt.Errorf("%s %q is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocolKey, protocol)
 	}
 	uses := func(layer string) bool {

@@ -18,7 +18,7 @@ var iniComment = regexp.MustCompile(`\s;`)
 // Servers returns the bootstrap.servers of a client.properties file, for which librdkafka has a second name.
 // With ErrServers it also returns the valid host:port items between commas.
 func Servers(path string, environment ...string) ([]hostport.Address, error) {
-	file, err := readFile(path, environment)
+	file, _, err := readFile(path, environment)
 	if err != nil {
 		return nil, err
 	}

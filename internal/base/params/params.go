@@ -3,8 +3,11 @@
 package params
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -62,13 +65,21 @@ func (s Set) Has(name string) bool {
 	return found
 }
 
-// Parse decodes and checks the query of an address. URL.Query would drop the pairs that are malformed.
-func (s Set) Parse(query string) (url.Values, error) {
-	values, err := url.ParseQuery(query)
+// CheckBody rejects a GET with a body, as from curl -X GET -d, whose parameters nothing would read.
+func CheckBody(r *http.Request) error {
+	if r.Method == http.MethodGet && r.ContentLength > 0 {
+		return errors.New("a GET takes its parameters in the address, not in a body; with curl, use --get")
+	}
+	return nil
+}
+
+// Parse decodes and checks the query of a request. URL.Query would drop the pairs that are malformed.
+func (s Set) Parse(r *http.Request) (url.Values, error) {
+	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, fmt.Errorf("malformed query: %.200v", err)
 	}
-	return values, s.Check(values)
+	return values, cmp.Or(CheckBody(r), s.Check(values))
 }
 
 // Check rejects a parameter that is unknown or repeated, and a switch that is neither true nor false.
