@@ -45,6 +45,9 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 	f := start(t)
 	f.grant(rights{meta.ACLCluster: meta.OpAlter})
 	client, base := consoleClient(t, f.tls()), "https://"+f.server.AdminAddr().String()
+	for _, user := range []string{"alice ", "*"} { // only Kafka's API creates such names
+		check(must(kadm.NewClient(f.admin).AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "p"}})).Error())
+	}
 	const own = "principal=User:alice&host=*&resource_type=Cluster&operation=Alter"
 	for _, step := range []struct {
 		user, page, parameters string
@@ -58,14 +61,14 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 		{"admin", "delete-quota", "user=alice&key=producer_byte_rate", 404, "no such quota"},
 		{"admin", "set-user", "user=alice+&password=p&existing=true", 200, ""},
 		{"admin", "set-user", "user=ali%0Ace&password=p", 200, ""},
-		{"admin", "set-user", "user=*&password=p", 200, ""},
+		{"admin", "set-user", "user=*&password=p", 400, "not a wildcard"},
 		{"admin", "delete-user", "user=alice+&confirm=alice", 400, "to confirm"},
 		{"admin", "delete-group", "group=g", 400, "to confirm"},
 		{"admin", "delete-acl", own + "&operation=All", 400, "one operation"},
 		{"admin", "delete-acl/command", own, 200, "ringlog acl delete"},
 		{"admin", "delete-acl/command", own + "&operation=All", 200, "invalid"},
 		{"admin", "create-acl/command", own + "&resource_name=orders", 200, "invalid"},
-		{"admin", "create-acl/command", own + "&deny=yes", 200, "invalid"},
+		{"admin", "create-acl/command", own + "&deny=yes", 400, "true or false"},
 		{"admin", "redrive/command", "group=g&source=t:0:1:id,t:0:2", 200, `'\"t:0:1:id,t:0:2\"'`},
 		{"alice", "delete-acl", own, 409, "lock you out"},
 		{"alice", "create-acl", own + "&deny=true", 409, "lock you out"},
@@ -80,8 +83,9 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 	if ungrantable := strings.Count(users, ">Delete user<") - strings.Count(users, ">Grant<"); ungrantable != 3 {
 		t.Errorf("%d users lack a Grant link, want 3", ungrantable)
 	}
-	for _, page := range []string{"set-user", "delete-user", "delete-acl", "delete-quota", "delete-group"} {
-		_, text := f.console(client, "admin", "GET", base+"/ui/"+page, "existing=true&user=a+&principal=a+&group=a+&confirm=a+&accept_lockout=true")
+	for page, parameters := range map[string]string{"set-user": "existing=true&user=a+", "delete-user": "user=a+&confirm=a+&accept_lockout=true",
+		"delete-acl": "principal=a+&accept_lockout=true", "delete-quota": "existing=true&user=a+", "delete-group": "group=a+&confirm=a+"} {
+		_, text := f.console(client, "admin", "GET", base+"/ui/"+page, parameters)
 		if !strings.Contains(text, "<b>&#34;a &#34;</b>") || strings.Contains(text, "confirm=") || strings.Contains(text, "accept_lockout") {
 			t.Errorf("%s hides the blank, or takes a confirmation from its address: %s", page, text)
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -62,7 +63,8 @@ func TestConsoleResendChoosesThePartition(t *testing.T) {
 	} {
 		source := produce("POST", fmt.Sprintf("topic=a&key=%s&partition=%d", c.key, other))
 		form := produce("GET", fmt.Sprintf("topic=a&resend=%d:%d", other, source.Offset)).Fields
-		got := produce("POST", c.edit+"&"+form.Encode()) // the first value counts
+		maps.Copy(form, must(url.ParseQuery(c.edit)))
+		got := produce("POST", form.Encode())
 		if got.Partition != c.want || strings.Contains(got.Command, fmt.Sprint("--partition ", other)) != (c.want == other) {
 			t.Errorf("%+v: got %+v", c, got)
 		}

@@ -258,8 +258,10 @@ func (a accessRig) testPermissions() {
 	a.submit("Create ACLs", "DescribeConfigs", "ringlog acl delete --allow-principal ops", "ringlog acl list")
 
 	a.logIn(a.s.ui(""), "ops")
-	for _, page := range []string{"set-quota", "delete-quota", "set-broker-config", "reset-broker-config", "delete-group"} {
-		a.expectStatus(403, page, "user=x&key=producer_byte_rate&value=1&broker=1&name=log.retention.ms&group=g&confirm=g")
+	const quota, setting = "user=x&key=producer_byte_rate", "broker=1&name=log.retention.ms"
+	for page, parameters := range map[string]string{"set-quota": quota + "&value=1", "delete-quota": quota, "set-broker-config": setting + "&value=1",
+		"reset-broker-config": setting, "delete-group": "group=g&confirm=g"} {
+		a.expectStatus(403, page, parameters)
 	}
 	a.expectStatus(409, "delete-user", "user=ops&confirm=ops")
 	a.expectStatus(409, "create-acl", "principal=*&deny=true&resource_type=Cluster&operation=All")
@@ -270,8 +272,8 @@ func (a accessRig) testPermissions() {
 	a.check()
 	a.tick("[name=accept_lockout]")
 	a.click("Delete ACL")
-	for _, page := range []string{"create-acl", "delete-acl", "set-user", "delete-user"} {
-		a.expectStatus(403, page, "user=admin&confirm=admin&password=p")
+	for page, parameters := range map[string]string{"create-acl": "", "delete-acl": "", "set-user": "user=admin&password=p", "delete-user": "user=admin&confirm=admin"} {
+		a.expectStatus(403, page, parameters)
 	}
 	for _, page := range []string{"users", "acls", "quotas", "broker-config"} {
 		a.open(a.s.ui(page))
