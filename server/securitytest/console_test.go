@@ -172,7 +172,7 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 		}
 	}
 	f.grant(rights{meta.ACLTopic: meta.OpAlterConfigs})
-	if status, text := f.console(client, "alice", "POST", base+"/v1/console/alter-topic", "topic=payroll&partitions=2&config=retention.ms=8d"); status != http.StatusForbidden {
+	if status, text := f.console(client, "alice", "POST", base+"/v1/console/alter-topic", "topic=payroll&partitions=2&config=retention.ms=8d&accept_deletion=true"); status != http.StatusForbidden {
 		t.Errorf("adding partitions without Alter: %d %s", status, text)
 	}
 
