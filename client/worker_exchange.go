@@ -114,7 +114,7 @@ func (c *carrier) takeTicket(ticket uint32) []*task {
 func (l *lease) exchange(request *wire.Exchange, expectsJobs bool) (*wire.Exchanged, <-chan error) {
 	response, done := new(wire.Exchanged), make(chan error, 1)
 	kind, sent, received := wire.KindExchange, wire.Message(request), wire.Message(response)
-	if l.old {
+	if l.old.Load() {
 		kind, sent, received = wire.KindAcquire, &request.Acquire, &response.Acquired
 	}
 	l.mu.Lock()

@@ -152,7 +152,7 @@ func (f *jobFeed) request(s *feedStep) {
 		}
 		f.locks = newLease(w, conn)
 	}
-	old := f.locks.old
+	old := f.locks.old.Load()
 	if old && s.mode == wire.ModeWatch {
 		pause(w.stopping, jitter(pollPause))
 		f.hasJobs = true
@@ -165,7 +165,9 @@ func (f *jobFeed) request(s *feedStep) {
 	response, err := f.call(s, request)
 	if err != nil {
 		w.admit(s.reserved, 0)
-		if f.locks.old = old || errors.Is(err, ErrUnsupported); f.locks.old == old {
+		if !old && errors.Is(err, ErrUnsupported) {
+			f.locks.old.Store(true)
+		} else {
 			f.hasJobs = false
 			pause(w.stopping, f.noteFailure(err, w.backoffAfter(err)))
 		}
@@ -237,7 +239,7 @@ func (f *jobFeed) call(s *feedStep, request *wire.Exchange) (*wire.Exchanged, er
 			}
 			if now := locks.conn.reads.Load(); now != reads {
 				reads, silentChecks = now, 0
-			} else if silentChecks++; silentChecks == silentChecksMax && !locks.old { // an old broker cannot take jobs back
+			} else if silentChecks++; silentChecks == silentChecksMax && !locks.old.Load() { // an old broker cannot take jobs back
 				w.admit(s.reserved, 0)
 				s.reserved = 0
 			}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -38,9 +39,8 @@ type lease struct {
 	values     context.Context
 	hasResults signal
 	lockChange signal
-	// old says that the broker does not know wire.Exchange. Only the feed uses it.
-	old        bool
-	postponing postponeSupport
+	// old says that the broker does not know wire.Exchange, and so not wire.Postpone either. It is set before the first job.
+	old atomic.Bool
 
 	mu       sync.Mutex
 	held     map[recordID]*task // nil once the connection has failed
