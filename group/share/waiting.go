@@ -28,7 +28,8 @@ const (
 	stallMillisMax = 1000
 	// waitingBytesMax bounds the held bytes of a share-partition's pages. A job takes about 6 bytes, or 14 with a key.
 	waitingBytesMax = 16 << 20
-	// unstoredPagesMax stops parking and resuming while stores are behind, which bounds the size of a store.
+	// unstoredPagesMax is how many pages parking and resuming may change for one store. That keeps the store within one
+	// batch of the offsets topic. A crash between two batches would leave pages that do not match the snapshot.
 	unstoredPagesMax = 256
 )
 
@@ -71,13 +72,26 @@ func (p *Partition) park() {
 	for range 2 { // a job becomes a follower only when the job before it is parked
 		idle := p.delayed + p.order.followers
 		inTheWay := idle > min(unparkedMax, p.settings.RecordLocks/8) || idle > 0 && p.room() <= 0
-		if !inTheWay || p.WaitingFull() || len(p.waiting.changes) >= unstoredPagesMax {
+		if !inTheWay || p.WaitingFull() || p.waiting.changeRoom() <= 0 {
 			return
 		}
-		p.parkRuns(func(r *run) bool { return r.waits() && (r.keyed || !p.settings.Ordered) })
+		pagesLeft, lastPage := p.waiting.changeRoom(), -1
+		p.parkRuns(func(r *run) bool {
+			if !r.waits() || p.settings.Ordered && !r.keyed {
+				return false
+			}
+			if page := p.waiting.search(r.first); page != lastPage {
+				lastPage = page
+				pagesLeft--
+			}
+			return pagesLeft >= 0
+		})
 		p.reorder()
 	}
 }
+
+// changeRoom is how many more pages may change before the next store has committed.
+func (w *waitingJobs) changeRoom() int { return unstoredPagesMax - len(w.changes) }
 
 func (p *Partition) parkRuns(selected func(*run) bool) {
 	var parked []run
@@ -117,20 +131,22 @@ func (p *Partition) resume(fresh bool) bool {
 		return false
 	}
 	room := p.resumeRoom()
-	if w.jobs == 0 || len(w.changes) >= unstoredPagesMax || p.order.unkeyedRuns {
+	if w.jobs == 0 || w.changeRoom() <= 0 || p.order.unkeyedRuns {
 		room = -1
 	}
 	var resumed []run
+	below := int64(math.MaxInt64) // no job from there on can be delivered
 	if p.settings.Ordered && w.unkeyed > 0 && room >= 0 {
-		resumed = p.takeUnkeyed()
-		room = 0
-	} else if p.settings.Ordered && room > 0 {
-		resumed = p.takeFirstFollowers(room)
+		below = w.firstUnkeyed()
+		resumed, room = p.takeUnkeyed(below)
+	}
+	if p.settings.Ordered && room > 0 {
+		resumed = p.takeFirstFollowers(room, below)
 		room -= int64(len(resumed))
 	}
 	var round int64
 	if !fresh || !p.rounds.newRecordsFirst(p.next, p.nowMillis) {
-		due := p.takeDue(min(room, roundJobsMax))
+		due := p.takeDue(min(room, roundJobsMax), below)
 		round = p.ripen() + countJobs(due)
 		resumed = append(resumed, due...)
 	}
@@ -148,10 +164,13 @@ func (p *Partition) resume(fresh bool) bool {
 func (p *Partition) resumeRoom() int64 {
 	room := p.room()
 	if p.WaitingFull() {
-		room += min(p.delayed+p.order.followers, 2*p.settings.RecordLocks+overshootMax)
+		room += min(p.delayed+p.order.followers, p.idleMax())
 	}
 	return max(room, 0)
 }
+
+// idleMax is how many jobs that cannot be parked leave room for others to be resumed.
+func (p *Partition) idleMax() int64 { return 2*p.settings.RecordLocks + overshootMax }
 
 // ripen ends the wait of the postponed runs that are due, and counts their jobs.
 func (p *Partition) ripen() (jobs int64) {
@@ -196,14 +215,14 @@ func (p *Partition) mayHaveDue(s *waitingSummary) bool {
 	return s.jobs > s.followers && (p.isDue(s.earliestMillis) || p.isDue(s.latestMillis)) || s.followers > 0 && !p.settings.Ordered
 }
 
-// takeDue removes up to budget due jobs from the pages, beginning at the cursor.
-func (p *Partition) takeDue(budget int64) (taken []run) {
+// takeDue removes up to budget due jobs below an offset from the pages, beginning at the cursor.
+func (p *Partition) takeDue(budget, below int64) (taken []run) {
 	w := &p.waiting
 	if budget <= 0 || !p.mayHaveDue(&w.waitingSummary) {
 		return nil
 	}
-	for _, span := range [...]Hole{{p.rounds.cursor, math.MaxInt64}, {0, p.rounds.cursor - 1}} {
-		wanted := func(page *waitingPage) bool { return p.mayHaveDue(&page.waitingSummary) }
+	for _, span := range [...]Hole{{p.rounds.cursor, below - 1}, {0, min(p.rounds.cursor, below) - 1}} {
+		wanted := func(page *waitingPage) bool { return w.changeRoom() > 0 && p.mayHaveDue(&page.waitingSummary) }
 		some := p.takeWaiting(span, budget, wanted, func(r *run) bool {
 			return p.isDue(r.untilMillis) && (r.untilMillis != 0 || !p.settings.Ordered)
 		})
@@ -220,10 +239,14 @@ func (p *Partition) takeDue(budget int64) (taken []run) {
 	return taken
 }
 
-// takeFirstFollowers removes up to budget followers whose turn has come, because the jobs before them are finished.
-func (p *Partition) takeFirstFollowers(budget int64) (taken []run) {
+// takeFirstFollowers removes up to budget followers below an offset whose turn has come, because the jobs before them
+// are finished.
+func (p *Partition) takeFirstFollowers(budget, below int64) (taken []run) {
 	offsets := p.waiting.keys.firstFollowers(p.order.keys)
 	for _, offset := range offsets[:min(int64(len(offsets)), budget, roundJobsMax)] {
+		if offset >= below || p.waiting.changeRoom() <= 0 {
+			break
+		}
 		taken = append(taken, p.takeRange(Hole{offset, offset})...)
 	}
 	return taken
@@ -231,16 +254,24 @@ func (p *Partition) takeFirstFollowers(budget int64) (taken []run) {
 
 // takeUnkeyed removes the first jobs that were parked without their keys, by a mirror or before the queue was ordered.
 // Fetches then read their keys, as they do after a load. Only the runs before them limit this, since all others wait for it.
-func (p *Partition) takeUnkeyed() []run {
-	first := p.waiting.firstUnkeyed()
+//
+// If the jobs with known keys cannot be parked again, it takes none until some of those are finished. It then returns
+// the room for the parked jobs before first, which they may follow.
+func (p *Partition) takeUnkeyed(first int64) (taken []run, room int64) {
+	var idle int64
 	budget := p.settings.RecordLocks
 	for _, r := range p.runs[:p.search(first)] {
-		if !r.waits() {
+		if r.waits() {
+			idle += r.size()
+		} else {
 			budget -= r.size()
 		}
 	}
-	wanted := func(page *waitingPage) bool { return page.unkeyed > 0 }
-	return p.takeWaiting(Hole{first, math.MaxInt64}, min(budget, roundJobsMax), wanted, func(r *run) bool { return !r.keyed })
+	if p.WaitingFull() && idle >= p.settings.RecordLocks {
+		return nil, budget - max(idle-p.idleMax(), 0)
+	}
+	wanted := func(page *waitingPage) bool { return p.waiting.changeRoom() > 0 && page.unkeyed > 0 }
+	return p.takeWaiting(Hole{first, math.MaxInt64}, min(budget, roundJobsMax), wanted, func(r *run) bool { return !r.keyed }), 0
 }
 
 // loseWaiting counts the parked jobs in a range as lost.

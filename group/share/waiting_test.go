@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -368,6 +369,71 @@ func TestWaitingJobsAreBounded(t *testing.T) {
 		if pages := len(r.WaitingChanges()); pages > unstoredPagesMax+10 {
 			t.Fatalf("%d pages wait for a store", pages)
 		}
+	}
+}
+
+// A store that exceeds a batch of the offsets topic can be cut by a crash, after which finished jobs run again.
+func TestStoreOfScatteredJobsStaysSmall(t *testing.T) {
+	r := newWaitingRig(t, nil)
+	r.end, r.batchSize = 400_000, 100
+	r.untilIdle(2000, func(offset int64, _ int16) Ack {
+		if offset%200 == 0 {
+			return Ack{Type: Postpone, DelayMillis: 1000}
+		}
+		return Ack{Type: Postpone, DelayMillis: hour + offset*7919%60_000}
+	})
+	r.now += 1000
+	var acks []Ack
+	for range 20 { // workers hold all due jobs, and postpone them together
+		for _, a := range r.fetch(Request{Records: 2000}) {
+			acks = append(acks, Ack{First: a.First, Last: a.Last, Type: Postpone, DelayMillis: hour})
+		}
+	}
+	slices.SortFunc(acks, func(a, b Ack) int { return cmp.Compare(a.First, b.First) })
+	if _, err := r.Acknowledge(1, acks); err != nil || len(acks) != 2000 {
+		t.Fatalf("%d jobs were due: %v", len(acks), err)
+	}
+	for _, millis := range []int64{0, hour + 100} {
+		r.Tick(r.now + millis)
+		for range 20 {
+			for range 10 {
+				r.Want(r.end-1, r.end)
+			}
+			if r.store(); r.storedBytes > 320<<10 {
+				t.Fatalf("a store of %d bytes", r.storedBytes)
+			}
+		}
+		if millis == 0 && r.unfinished > unparkedMax {
+			t.Fatalf("%d jobs were not parked", r.unfinished)
+		}
+	}
+}
+
+func TestLearningKeysWithFullPagesIsBounded(t *testing.T) {
+	r := newWaitingRig(t, nil)
+	r.end, r.settings.RecordLocks = 3000, 100
+	r.keyOf = func(offset int64) uint64 { return uint64(1 + offset%7) }
+	r.Configure(r.now, r.settings)
+	r.untilIdle(100, func(int64, int16) Ack { return Ack{Type: Release} })
+	r.end, r.settings.Ordered = 3500, true
+	r.Configure(r.now, r.settings)
+	var accepted int64
+	last := map[uint64]int64{}
+	accept := func(offset int64, _ int16) Ack {
+		if offset < last[r.keyOf(offset)] {
+			t.Fatalf("offset %d is out of order", offset)
+		}
+		last[r.keyOf(offset)] = offset
+		accepted++
+		return Ack{Type: Accept}
+	}
+	r.RefuseWaiting(true)
+	if r.untilIdle(100, accept); r.unfinished > 3*r.settings.RecordLocks {
+		t.Errorf("%d jobs are in the snapshot", r.unfinished)
+	}
+	r.now += hour
+	if r.untilIdle(100, accept); accepted != r.end {
+		t.Errorf("%d jobs were accepted: %+v", accepted, r.Status(r.now, r.end))
 	}
 }
 
