@@ -17,6 +17,9 @@ import (
 // rejects or postpones records all the time must not keep other groups from joining or committing.
 const deadJobsShare, waitingJobsShare = 8, 4
 
+// waitingJobsScarceShare replaces waitingJobsShare while memory is scarce.
+const waitingJobsScarceShare = 256
+
 type sharePartitionID struct {
 	topic     [16]byte
 	partition int32
@@ -124,10 +127,14 @@ func (g *shareGroup) deadBytesMax(c call, id sharePartitionID) int {
 	return int(max(own-excess, limit/int64(len(g.dead.pages)), 1))
 }
 
-// waitingFull reports whether the leaders must stop parking waiting jobs.
+// waitingFull reports whether the leaders must stop parking waiting jobs. Once less than one queue's share is free, the
+// limit is much lower, so that several queues together cannot fill the memory either.
 func (g *shareGroup) waitingFull(c call) bool {
 	limit := c.memory.MaxBytes / waitingJobsShare
-	return limit > 0 && int64(g.waiting.bytes) >= limit
+	if c.memory.NeededBytes > c.memory.MaxBytes-limit {
+		limit = c.memory.MaxBytes / waitingJobsScarceShare
+	}
+	return c.full || limit > 0 && int64(g.waiting.bytes) >= limit
 }
 
 // dropOrphanedPages removes the pages of the states that the log has lost. They would outlast the group's deletion.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/group/coord"
 	"ringlog/group/share"
 	"ringlog/meta"
 )
@@ -111,6 +112,26 @@ func TestWaitingJobsHaveAShareOfTheGroupsMemory(t *testing.T) {
 		c.memory.MaxBytes = limit
 		if g.waitingFull(c) != want {
 			t.Errorf("with a limit of %d bytes, full is not %t", limit, want)
+		}
+	}
+}
+
+func TestWaitingJobsOfManyQueuesLeaveMemoryForOtherGroups(t *testing.T) {
+	r := newSuccessorRig(t, meta.LevelMax)
+	r.storeWaitingJobs(parkedJobs(t))
+	g := r.machine.group("workers").share
+	own := int64(g.waiting.bytes)
+	for name, test := range map[string]struct {
+		memory     coord.Memory
+		full, want bool
+	}{
+		"overdue offsets fill it":       {memory: coord.Memory{HeldBytes: 100 * own, NeededBytes: 70 * own, MaxBytes: 100 * own}},
+		"it is scarce":                  {memory: coord.Memory{HeldBytes: 80 * own, NeededBytes: 80 * own, MaxBytes: 100 * own}, want: true},
+		"it is scarce, for a small one": {memory: coord.Memory{HeldBytes: 800 * own, NeededBytes: 800 * own, MaxBytes: 1000 * own}},
+		"it is full":                    {memory: coord.Memory{HeldBytes: 1000 * own, NeededBytes: 1000 * own, MaxBytes: 1000 * own}, full: true, want: true},
+	} {
+		if got := g.waitingFull(call{memory: test.memory, full: test.full}); got != test.want {
+			t.Errorf("%s: parking stops: %t", name, got)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestReclaimableStateMakesNoRequestFull(t *testing.T) {
 	s := newScene(t, coord.Options{HeldBytesMax: 100, Reclaim: func() { asked.Store(true) }})
 	s.runtime.Lead(0, 1)
 	s.must(0, &add{100})
-	if memory := s.must(0, &release{60}); memory != (coord.Memory{HeldBytes: 100, MaxBytes: 100}) || asked.Load() {
+	if memory := s.must(0, &release{60}); memory != (coord.Memory{HeldBytes: 100, MaxBytes: 100, NeededBytes: 100}) || asked.Load() {
 		t.Errorf("at the limit: %+v, asked to reclaim: %v", memory, asked.Load())
 	}
 	s.must(0, &add{59})

@@ -28,7 +28,11 @@ type Request struct {
 }
 
 // Memory compares the bytes that all machines hold with Options.HeldBytesMax.
-type Memory struct{ HeldBytes, MaxBytes int64 }
+type Memory struct {
+	HeldBytes, MaxBytes int64
+	// NeededBytes is HeldBytes without what can be reclaimed.
+	NeededBytes int64
+}
 
 // Answer is what a machine says to the request of that token.
 type Answer struct {

@@ -8,7 +8,7 @@ func (r *Runtime) NeededBytes() int64 {
 }
 
 func (r *Runtime) memory() Memory {
-	return Memory{HeldBytes: r.metrics.HeldBytes.Load(), MaxBytes: r.options.HeldBytesMax}
+	return Memory{HeldBytes: r.metrics.HeldBytes.Load(), MaxBytes: r.options.HeldBytesMax, NeededBytes: r.NeededBytes()}
 }
 
 // measure asks the machine how much it holds.
