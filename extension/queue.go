@@ -56,7 +56,7 @@ const (
 type Acknowledgement struct {
 	Receipt string
 	Outcome Outcome
-	// Delay replaces the group's back-off in a Release, unless it is 0. In a Postpone, 0 is no delay.
+	// Delay replaces the group's back-off in a Release, unless it is 0. In a Postpone, it is at least 1 ms.
 	Delay time.Duration
 	// Reason becomes the message of a dead letter. It has at most 256 bytes.
 	Reason string

@@ -50,6 +50,9 @@ func parseSettlement(topic *broker.Topic, a extension.Acknowledgement) (s settle
 		return s, fmt.Errorf("unknown outcome %d", a.Outcome)
 	}
 	s.Ack = share.Ack{First: r.Offset, Last: r.Offset, Type: share.AckType(a.Outcome), DelayMillis: a.Delay.Milliseconds(), Reason: a.Reason}
+	if a.Outcome == extension.Postpone && s.Ack.DelayMillis == 0 { // the job would come first again, and could keep all others waiting
+		s.Ack.DelayMillis = 1
+	}
 	return s, share.CheckAcks([]share.Ack{s.Ack})
 }
 

@@ -221,6 +221,20 @@ func TestHTTPPostponementUsesNoAttempt(t *testing.T) {
 	}
 }
 
+func TestJobThatIsPostponedWithoutADelayStarvesNoOther(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.store("jobs", kgo.NoCompression(), kgo.StringRecord("a"), kgo.StringRecord("b"))
+	for range 20 {
+		jobs := f.fetchJobs(1).Jobs
+		if jobs[0].Value == "b" {
+			return
+		}
+		f.jobs("200", "acknowledge", receipts(`,"outcome":"postpone"`, jobs...))
+	}
+	t.Error("the second job is never delivered")
+}
+
 func TestJobsThatAFrontendHasNotSeenKeepTheirAttempts(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
