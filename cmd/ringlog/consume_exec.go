@@ -32,8 +32,12 @@ printed; --format '%v' leaves out the newline. The exit code decides:
   0         the job is accepted
   65        it is rejected, and so dead at once
   75        it is postponed by --postpone-delay, which uses no attempt
-  126, 127  the command cannot run: the job goes back, and consume fails
   others    it has failed, with the end of standard error as the reason
+
+126 and 127, which mean that a program cannot run, use an attempt only once the
+command has succeeded for another job. If the command's own program is missing,
+or 10 jobs in a row end that way, the job goes back and consume fails.
+
 The environment has RINGLOG_JOB_QUEUE, _TOPIC, _PARTITION, _OFFSET, _ATTEMPT,
 _TIMESTAMP and, for a key of up to 4 KiB without a zero byte, _KEY. After an
 interrupt the command has 10s to finish. It then gets SIGTERM, and 5s later
@@ -65,6 +69,9 @@ type jobRunner struct {
 	// outputClosed reports whether the reader of standard output has exited.
 	outputClosed         func() bool
 	stopGrace, killGrace time.Duration
+	// hasEnd says that the run has --until or --count.
+	hasEnd  bool
+	history commandHistory
 	// input is the text of the current job.
 	input bytes.Buffer
 }
@@ -81,8 +88,8 @@ func (f consumeFlags) checkExec() error {
 		return usageErrorf("--exec is empty, which would accept every job without running it")
 	case f.ack != ackAccept:
 		return usageErrorf("--ack cannot be used with --exec, whose exit code decides")
-	case f.postponeDelay <= 0 || f.postponeDelay > share.DelayMillisMax*time.Millisecond:
-		return usageErrorf("--postpone-delay %s must be positive and at most 7 days", f.postponeDelay)
+	case f.postponeDelay < time.Millisecond || f.postponeDelay > share.DelayMillisMax*time.Millisecond:
+		return usageErrorf("--postpone-delay %s must be from 1ms to 7 days", f.postponeDelay)
 	}
 	complaint, err := exec.Command(execShell, "-n", "-c", f.exec).CombinedOutput() // or every job would fail
 	if _, rejected := errors.AsType[*exec.ExitError](err); rejected {
@@ -98,7 +105,7 @@ func (f consumeFlags) checkExec() error {
 func (c *consumeRun) useRunner() {
 	pipe := c.pipe
 	c.runner = &jobRunner{app: c.app, command: c.exec, queue: c.queue, postponeDelay: c.postponeDelay, stopGrace: execStopGrace, killGrace: execKillGrace,
-		outputClosed: func() bool { return pipe != nil && isClosed(pipe.poll(0)) }}
+		hasEnd: c.hasEnd, outputClosed: func() bool { return pipe != nil && isClosed(pipe.poll(0)) }}
 	c.pipe, c.sync = nil, nil
 	c.output.Reset(&c.runner.input)
 }
@@ -122,6 +129,7 @@ func (r *jobRunner) run(ctx context.Context, job *kgo.Record, attempt int, renew
 	reason := complaint.after(state.String())
 	switch code := state.ExitCode(); {
 	case code == 0 && !terminated: // a command that stops in order on SIGTERM exits with 0 too
+		r.history.noteSuccess()
 		return verdict{kind: share.Accept}, nil
 	case terminated || (code < 0 || code > execSignalBase) && endsWithin(ctx, execSignalLag):
 		return givenBack, ctx.Err()
@@ -130,14 +138,18 @@ func (r *jobRunner) run(ctx context.Context, job *kgo.Record, attempt int, renew
 	case r.outputClosed():
 		return givenBack, errReaderExited
 	case code == execNotExecutable || code == execNotFound:
-		return givenBack, &failure{exitFailed, fmt.Errorf("cannot run the command of --exec: %s", escapeControls(reason)),
-			"the job goes back to the queue; check the command's name, its permissions and PATH"}
+		return r.judgeNotRun(job, attempt, state.String(), reason)
 	case code == execReject:
 		fmt.Fprintf(r.app.errorOutput, "warning: job rejected: %v\n", locate(job, errors.New(state.String())))
 		return verdict{kind: share.Reject, reason: reason}, nil
 	}
-	fmt.Fprintf(r.app.errorOutput, "warning: job failed on attempt %d: %v\n", attempt, locate(job, errors.New(state.String())))
-	return verdict{kind: share.Release, reason: reason}, nil
+	return r.failed(job, attempt, state.String(), reason), nil
+}
+
+// failed reports a failure with the command's exit status, and returns its verdict.
+func (r *jobRunner) failed(job *kgo.Record, attempt int, status, reason string) verdict {
+	fmt.Fprintf(r.app.errorOutput, "warning: job failed on attempt %d: %v\n", attempt, locate(job, errors.New(status)))
+	return verdict{kind: share.Release, reason: reason}
 }
 
 // await starts the command and waits for its end. terminated says that it had to be stopped after ctx had ended.

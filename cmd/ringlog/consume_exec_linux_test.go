@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ func TestOnlyFailuresUseAttempts(t *testing.T) {
 	tests := map[string]func(consumeSite){
 		"codes": execObeysExitCodes, "missing": execSparesJobsFromAMissingCommand, "input": execPassesJobsAsData, "stop": execFinishesItsJobOnAStop,
 		"closed": execSparesJobsFromAClosedOutput, "pipe": pipeSparesUnreadJobs, "crash": jobThatCrashesItsReaderDies, "count": countSparesFetchedJobs,
+		"bad-job": jobThatCannotRunDies, "bad-script": execSparesJobsFromAMisspelledScript,
 	}
 	for name, test := range tests {
 		tests[name] = func(s consumeSite) {
@@ -38,12 +40,12 @@ func (s consumeSite) execLine(script string) string {
 	return "consume TOPIC --queue TOPIC --exec .${IFS}" + path // the line is split at spaces
 }
 
-// expectAttempts finishes the queue, whose jobs must be as in "value#attempt".
+// expectAttempts finishes the queue, whose jobs must be as in "value#attempt", in any order.
 func (s consumeSite) expectAttempts(want ...string) {
 	s.t.Helper()
 	s.protocol = "" // for --until
 	output, _ := s.run(exitOK, "", s.execLine(`read job; echo "$job#$RINGLOG_JOB_ATTEMPT"`)+" -u end")
-	expect(s.t, "the remaining jobs", strings.Join(strings.Fields(output), " "), strings.Join(want, " "))
+	expect(s.t, "the remaining jobs", strings.Join(slices.Sorted(strings.FieldsSeq(output)), " "), strings.Join(want, " "))
 }
 
 func (s consumeSite) expectDead(reasons ...string) {
@@ -74,11 +76,58 @@ func execSparesJobsFromAMissingCommand(s consumeSite) {
 		_, complaint := s.run(exitFailed, "", "consume TOPIC --queue TOPIC --exec "+command)
 		requireAll(s.t, complaint, "cannot run the command", command)
 	}
-	for _, flags := range []string{"--exec if", "--exec=", "--exec true --ack reject -n 1", "--postpone-delay 1s", "--exec true --postpone-delay 0s"} {
+	for _, flags := range []string{"--exec if", "--exec=", "--exec true --ack reject -n 1", "--postpone-delay 1s", "--exec true --postpone-delay 9us"} {
 		s.run(exitUsage, "", "consume TOPIC --queue TOPIC "+flags)
 	}
 	s.run(exitUsage, "", "consume TOPIC --exec true")
 	s.expectAttempts("a#1", "b#1")
+}
+
+func jobThatCannotRunDies(s consumeSite) {
+	s.run(exitOK, "no-such-command\ntrue\n/dev/null\ntrue\n", "produce TOPIC -p 0")
+	s.run(exitOK, "", s.execLine(`read program; $program`)+" -n 7") // the first run uses no attempt
+	s.expectDead("exit status 127", "exit status 126")
+	s.expectAttempts()
+}
+
+func execSparesJobsFromAMisspelledScript(s consumeSite) {
+	line := s.execLine(`read job; no-such-command "$job"`)
+	s.run(exitOK, "a\n", "produce TOPIC -p 0")
+	s.run(exitFailed, "", line+" -n 100")
+	s.run(exitOK, strings.Repeat("a\n", execSuspectsMax), "produce TOPIC -p 0")
+	for range 2 {
+		_, complaint := s.run(exitFailed, "", line)
+		requireAll(s.t, complaint, "cannot run the command", "no-such-command")
+	}
+	s.expectAttempts(slices.Repeat([]string{"a#1"}, execSuspectsMax+1)...)
+}
+
+func TestCommandThatStopsWorkingCostsFewAttempts(t *testing.T) {
+	var h commandHistory
+	h.noteSuccess()
+	for offset := range int64(3 * execSuspectsMax) {
+		if h.blamesCommand(jobPosition{offset: offset}, 2, true) {
+			t.Fatalf("the retry of offset %d ends the run", offset)
+		}
+	}
+	for offset := range int64(execSuspectsMax) {
+		if got := h.blamesCommand(jobPosition{offset: offset}, 1, true); got != (offset == execSuspectsMax-1) {
+			t.Fatalf("at offset %d, the command is blamed: %t", offset, got)
+		}
+	}
+}
+
+func TestMissingProgramIsRecognized(t *testing.T) {
+	app := new(application)
+	app.environ = os.Environ()
+	for command, want := range map[string]bool{
+		"no-such-command": true, " no-such-command -v | cat": true, "./no-such-command; :": true, "/dev/null x": true,
+		"sh": false, "/bin/sh -e": false, "read x; $x": false, "if x; then y; fi": false, "A=1 x": false, "f () { x; }; f": false, "$(cat)": false,
+	} {
+		if got := (&jobRunner{app: app, command: command}).lacksProgram(); got != want {
+			t.Errorf("%q lacks its program: %t", command, got)
+		}
+	}
 }
 
 func execPassesJobsAsData(s consumeSite) {
@@ -122,24 +171,33 @@ func execSparesJobsFromAClosedOutput(s consumeSite) {
 	s.expectAttempts("a#1", "b#1")
 }
 
-// readFromQueue has a reader that exits after some bytes.
-func (s consumeSite) readFromQueue(bytes int) {
+// readFromQueue has a reader that exits after some bytes, and returns them.
+func (s consumeSite) readFromQueue(bytes int) string {
 	reader, writer := s.pipe()
 	_, wait := s.start(writer, "consume TOPIC --queue TOPIC")
-	_, err := io.ReadFull(reader, make([]byte, bytes))
+	read := make([]byte, bytes)
+	_, err := io.ReadFull(reader, read)
 	s.check(err)
 	s.check(reader.Close())
 	if code, complaint := wait(); code != exitFailed {
 		s.t.Fatalf("exit code %d: %s", code, complaint)
 	}
+	return string(read)
 }
 
 func pipeSparesUnreadJobs(s consumeSite) {
 	s.run(exitOK, numberLines(1, 64), "produce TOPIC -p 0")
+	var read string
 	for _, jobs := range []int{1, 60, 1} { // 60 can end the trial, after which all jobs are locked
-		s.readFromQueue(len(numberLines(1, jobs)))
+		read += s.readFromQueue(len(numberLines(1, jobs)))
 	}
-	s.expectAttempts("0063#1", "0064#1")
+	var unread []string
+	for job := range strings.Lines(numberLines(1, 64)) {
+		if !strings.Contains(read, job) {
+			unread = append(unread, strings.TrimSpace(job)+"#1")
+		}
+	}
+	s.expectAttempts(unread...)
 }
 
 func jobThatCrashesItsReaderDies(s consumeSite) {

@@ -70,6 +70,28 @@ func TestDamagedRecordsAreNamed(t *testing.T) {
 	}
 }
 
+func TestQueueWorkerFailsAtACorruptBatch(t *testing.T) {
+	t.Parallel()
+	broker, native := ringlogtest.StartNative(t, ringlogtest.Options{Flags: []string{"--set", "offsets.topic.num.partitions=1"}})
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
+	succeed(t, s, "", "topic", "create", "events", "--config", "segment.bytes=1048576")
+	succeed(t, s, strings.Repeat(strings.Repeat("x", 20_000)+"\n", 150), "produce", "events", "--batch-bytes", "30000")
+	broker.Stop()
+	rot(t, broker.DataDirectory)
+	broker.Restart()
+
+	intact, _, _ := s.execute(t, strings.NewReader(""), "consume", "events", "--until", "end")
+	for queue, flags := range map[string][]string{"until": {"--until", "end"}, "endless": nil, "native": {"--protocol", "native", "--native-addr", native}} {
+		output, complaint, code := s.execute(t, strings.NewReader(""), append([]string{"consume", "events", "--queue", queue}, flags...)...)
+		complete := output == intact || queue == "native" && strings.HasPrefix(intact, output) // that worker gives back what it has prefetched
+		if code != exitDamaged || !complete || intact == "" || !strings.Contains(complaint, "corrupt") {
+			t.Errorf("%s: exit code %d after %d of %d bytes: %s", queue, code, len(output), len(intact), complaint)
+		}
+		description := succeed(t, s, "", "queue", "describe", queue, "--json")
+		requireAll(t, description, fmt.Sprintf(`"waiting": %d`, 150-strings.Count(output, "\n")), `"dead": 0`)
+	}
+}
+
 // TestVerifyNamesWhatAStartFences: without a journal a killed broker leaves a segment whose end only the segment itself knows. Whoever looks at
 // it without a broker names the range that the next start fences, before that start and after it. With a journal it is that which goes on
 // behind the last batch that was written straight to the segment.
