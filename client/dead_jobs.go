@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 
 	"ringlog/group/redrive"
 	"ringlog/group/share"
@@ -96,7 +97,7 @@ func (c *Client) Redrive(ctx context.Context, queue string, jobs ...DeadJob) ([]
 	for i, result := range run.Results(selection) {
 		outcomes[i] = RedriveOutcome(result.Outcome)
 	}
-	if err == nil {
+	if err == nil && slices.Contains(outcomes, NotDead) { // its dead letter may know better
 		err = q.checkListed()
 	}
 	if err != nil {

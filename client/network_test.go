@@ -27,6 +27,8 @@ type fakeNetwork struct {
 	shared         bool              // "b" leads all partitions but the first
 	oldBrokers     bool              // they send no progress reports
 	onWrite        func(data []byte) // is called before a write reads data
+	// responses are those to the requests that fakeSession does not know.
+	responses map[wire.Kind]wire.Message
 
 	refuses, hangsUp, dropsOnProduce atomic.Bool  // broker "a" only
 	produceCode                      atomic.Int32 // returned by Produce
@@ -234,6 +236,10 @@ func (s *fakeSession) serve() {
 			}
 			if response = new(wire.Produced); request.Acks == 0 {
 				continue
+			}
+		default:
+			if given, found := n.responses[f.Kind]; found {
+				response = given
 			}
 		}
 		s.respond(f.Header, response)
