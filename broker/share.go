@@ -53,6 +53,20 @@ func (b *Broker) DeadJobs(ctx context.Context, groupID string, id SharePartition
 	return b.queues.DeadJobs(ctx, groupID, id, from)
 }
 
+// QueuesWithUnlistedJobs returns the queues that this broker coordinates and that may have dead jobs which only their
+// letters know. It asks no other broker, and leaves out the coordinators that are loading.
+func (b *Broker) QueuesWithUnlistedJobs(ctx context.Context) (groupIDs []string) {
+	pages, _ := host{b}.ListQueues(ctx)
+	for _, page := range pages {
+		for _, listed := range page.Groups {
+			if b.queues.MayHaveUnlistedJobs(ctx, listed.GroupID) {
+				groupIDs = append(groupIDs, listed.GroupID)
+			}
+		}
+	}
+	return groupIDs
+}
+
 // JobState describes what a share group has done with one record. The caller must have checked that the user may read
 // the topic.
 func (b *Broker) JobState(ctx context.Context, groupID string, id SharePartition, offset int64) (share.Job, error) {

@@ -144,3 +144,18 @@ func TestDeadJobsAreCountedExactlyThroughFailoversAtTheLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleQueueKnowsWhichDeadJobsAreListedBeforeTheUpgradeIsFinalized(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		w := q.worker(1)
+		q.produce("a", "b", "c")
+		w.expect(0, "0-2#1")
+		w.ack(0, 0, share.Reject) // counted, but not listed
+		q.commit(meta.RaiseLevel{Level: meta.FeatureDeadJobs.Level()})
+		w.ack(1, 2, share.Reject)
+		q.elect("orders", 2)
+		if p := q.describe(); p.Dead != 3 || p.DeadUnlisted != 1 {
+			q.Errorf("%d jobs are dead and %d unlisted, want 3 and 1", p.Dead, p.DeadUnlisted)
+		}
+	})
+}

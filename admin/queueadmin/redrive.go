@@ -179,7 +179,8 @@ func (c *cluster) Source(ctx context.Context, name string, partition int32) (id 
 
 func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r share.Redrive) (_ share.Redriven, retry bool, _ error) {
 	result, retry, err := c.send(ctx, topic,
-		queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
+		queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step,
+			EarlierTopic: r.EarlierTopic})
 	return share.Redriven{Handled: result.Handled, Revived: result.Revived, Expired: result.Expired, Checked: result.Checked, Skipped: result.Skipped}, retry, err
 }
 

@@ -25,7 +25,8 @@ type Options struct {
 	Native     string            // the address of its native listener, if it has one
 	// OfflineRetryInterval is that of broker.Options.
 	OfflineRetryInterval time.Duration
-	Logger               *slog.Logger // nil is that of broker.Options
+	LagInterval          time.Duration // that of broker.Options
+	Logger               *slog.Logger  // nil is that of broker.Options
 	// CheckCopy is that of broker.Options.
 	CheckCopy func(source, target string) error
 }
@@ -55,6 +56,7 @@ func Start(t testing.TB, store engine.API, o Options) (b *broker.Broker, stop fu
 		NewReplica:           func(string) engine.Replica { return replica.New(replica.Options{}) },
 		Defaults:             defaults,
 		OfflineRetryInterval: o.OfflineRetryInterval,
+		LagInterval:          o.LagInterval,
 		Logger:               o.Logger,
 		CheckCopy:            o.CheckCopy,
 		CoordinatorWorkers:   3,

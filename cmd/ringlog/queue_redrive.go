@@ -176,6 +176,7 @@ func resolveRedrive(ctx context.Context, client *kgo.Client, r *redrive.Job, to 
 	}
 	q := queues[0]
 	r.DeadLetterTopic = cmp.Or(r.DeadLetterTopic, q.DeadLetterTopic)
+	r.EarlierTopic = r.DeadLetterTopic != q.DeadLetterTopic
 	switch {
 	case r.DeadLetterTopic == "" && !q.KeepsDeadJobs:
 		return nil, &failure{exitNotFound, fmt.Errorf("queue %q has no dead-letter topic, and keeps no dead jobs below feature level %d", r.Group, meta.FeatureDeadJobs.Level()),

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ringlog/broker"
@@ -12,42 +11,53 @@ import (
 	"ringlog/meta"
 )
 
-// adoptInterval is how often the gateway looks for queues with unlisted dead jobs, and adoptTimeout bounds one of them.
-const adoptInterval, adoptTimeout = 2 * time.Second, time.Hour
+const (
+	// adoptInterval is how soon the gateway looks for queues with unlisted dead jobs. Once the feature is finalized, the
+	// pause doubles up to adoptIntervalMax, which covers a queue that comes from another coordinator or a mirror.
+	adoptInterval, adoptIntervalMax = time.Second, time.Minute
+	// adoptTimeout bounds the work on one queue.
+	adoptTimeout = time.Hour
+)
 
 // AdoptLetters lists the dead jobs that only letters from below feature level 7 know, for the queues that this broker
 // coordinates. It returns when the gateway drains.
 func (g *Gateway) AdoptLetters() {
-	ticker := time.NewTicker(adoptInterval)
-	defer ticker.Stop()
-	// tried has the descriptions that were acted on. The next round of the lag monitor replaces them.
-	var tried []*broker.Queue
-	for {
+	for pause := adoptInterval; ; {
 		select {
 		case <-g.draining.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(pause):
 		}
-		queues := g.Broker.Queues()
-		if !g.Broker.Image().Finalized(meta.FeatureDeadList) || slices.Equal(queues, tried) {
-			continue
+		if g.Broker.Image().Finalized(meta.FeatureDeadList) {
+			g.adoptAll()
+			pause = min(2*pause, adoptIntervalMax)
 		}
-		for _, q := range queues {
-			err := g.run(g.draining, adoptTimeout, func(ctx context.Context) error { return g.adoptLetters(ctx, q) })
-			if err != nil && g.draining.Err() == nil && !retriable(err) {
-				g.log.Warn("cannot list the dead jobs of a queue's earlier dead letters", "group", q.GroupID, "error", err,
-					"remedy", "ringlog queue redrive can still re-drive them")
-			}
-		}
-		tried = queues
 	}
 }
 
-func (g *Gateway) adoptLetters(ctx context.Context, q *broker.Queue) error {
+func (g *Gateway) adoptAll() {
+	var queues []string
+	_ = g.run(g.draining, operationTimeout, func(ctx context.Context) error { // fails only at shutdown
+		queues = g.Broker.QueuesWithUnlistedJobs(ctx)
+		return nil
+	})
+	for _, groupID := range queues {
+		err := g.run(g.draining, adoptTimeout, func(ctx context.Context) error { return g.adoptLetters(ctx, groupID) })
+		if err != nil && g.draining.Err() == nil && !retriable(err) {
+			g.log.Warn("cannot list the dead jobs of a queue's earlier dead letters", "group", groupID, "error", err,
+				"remedy", "ringlog queue redrive can still re-drive them")
+		}
+	}
+}
+
+func (g *Gateway) adoptLetters(ctx context.Context, groupID string) error {
+	q, err := g.Broker.DescribeQueue(ctx, groupID)
+	if err != nil {
+		return err
+	}
 	c := &letterCluster{g: g, job: &redrive.Job{Group: q.GroupID}, sources: map[string]*broker.Topic{}}
 	var letterTopic string
 	if q.DeadLetterTopic != "" {
-		var err error
 		if c.letters, err = g.findTopic(q.DeadLetterTopic); err == nil {
 			letterTopic = c.letters.Name
 		} else if translate(err).Code != extension.ErrNotFound {

@@ -61,6 +61,7 @@ func redriveOrList(ctx context.Context, b *broker.Broker, groupID string, topic 
 		return queuetag.Redriven{List: &list}, err
 	}
 	done, err := b.RedriveWith(ctx, groupID, id,
-		share.Redrive{Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
+		share.Redrive{Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step,
+			EarlierTopic: r.EarlierTopic})
 	return queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked, Skipped: done.Skipped}, err
 }

@@ -101,6 +101,8 @@ type Redrive struct {
 	Checksums map[int64]uint32 `json:"checksums,omitempty"`
 	Run       int64            `json:"run,omitempty"`
 	Step      int64            `json:"step,omitempty"`
+
+	EarlierTopic bool `json:"earlier_topic,omitempty"`
 }
 
 // Redriven is the result of a Redrive.

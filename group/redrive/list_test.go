@@ -159,3 +159,41 @@ func TestLettersOfAnotherTopicStayValidAfterTheAdoption(t *testing.T) {
 	w.wantDead(0, 0, 0)
 	w.finish()
 }
+
+// Release 0.9.0 counts a job even after retention has removed both its record and its letter.
+func TestAdoptedJobsAreNotRepeatedAfterRetention(t *testing.T) {
+	const removed, dead = 10, 5000 // more than the marks
+	w := newWorld(t, removed+dead)
+	w.logStart, w.lettersStart = removed, removed
+	w.jobs += 100 // these are accepted
+	w.work(always)
+	w.queue.CompleteDeadList()
+	if err := Adopt(t.Context(), w, "g", "dlq", onlyPartition); err != nil {
+		t.Fatal(err)
+	}
+	if job := bulk(); job.RunKept(t.Context(), w, onlyPartition, nil) != nil || job.Redriven != dead {
+		t.Fatalf("%+v", job.Tally)
+	}
+	w.work(always)
+	w.runBoth(bulk(), Tally{Duplicates: dead})
+}
+
+func TestLettersOfAnEarlierTopicStayValidAfterARepeatedAdoption(t *testing.T) {
+	w := newWorld(t, 3)
+	w.queue.CompleteDeadList()
+	w.lettersStart = 2 // the current topic has only the last letter
+	for range 2 {
+		if err := Adopt(t.Context(), w, "g", "dlq", onlyPartition); err != nil {
+			t.Fatal(err)
+		}
+		w.failOver()
+	}
+	w.lettersStart = 0
+	job := bulk()
+	job.EarlierTopic = true
+	first, _ := ParseSelection([]string{"t:0:0"})
+	if err := job.RunKept(t.Context(), w, onlyPartition, first); err != nil || len(job.Undecided(first)) != 1 {
+		t.Errorf("the list has judged a job of the earlier topic: %v", err)
+	}
+	w.run(job, Tally{Redriven: 3})
+}

@@ -86,6 +86,8 @@ type Job struct {
 	Ranges map[int32]Range `json:"-"`
 	// Selects, unless nil, picks letters. The others, and those that have expired, are left for a later run.
 	Selects func(share.Source) bool `json:"-"`
+	// EarlierTopic says that DeadLetterTopic is not the one that the queue writes to.
+	EarlierTopic bool `json:"-"`
 	// Again ignores the position and the marks.
 	Again bool `json:"-"`
 	// KeepPosition makes a selection leave only marks.
@@ -340,7 +342,7 @@ func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (
 	for _, l := range batch {
 		offsets, checksums[l.Source.Offset] = append(offsets, l.Source.Offset), l.Source.Checksum
 	}
-	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held, Checksums: checksums, Run: r.id, Step: r.step}
+	request := share.Redrive{Offsets: offsets, Once: !r.Again, EarlierTopic: r.EarlierTopic, Pin: r.held, Checksums: checksums, Run: r.id, Step: r.step}
 	if !r.Execute {
 		request.Offsets, request.Check = nil, offsets
 	}

@@ -89,7 +89,8 @@ func (j *Job) Results(selection Selection) []Result {
 func (j *Job) Undecided(selection Selection) Selection {
 	return slices.DeleteFunc(slices.Clone(selection), func(s share.Source) bool {
 		outcome := j.outcomes[idOf(s)]
-		return outcome != unlisted && !(j.Again && outcome == share.OutcomeNotDead)
+		lettersDecide := outcome == unlisted || outcome == share.OutcomeNotDead && (j.Again || j.EarlierTopic)
+		return !lettersDecide
 	})
 }
 

@@ -18,6 +18,8 @@ type deadLedger struct {
 	complete bool
 	// exactFrom is the offset from which a job is dead if and only if it is listed. Below it, dead letters may know better.
 	exactFrom int64
+	// earlierUntil is exactFrom for the letters of an earlier dead-letter topic, which an Adoption does not read.
+	earlierUntil int64
 	// unlisted counts the dead jobs that only their letters know.
 	unlisted int64
 	// removed counts the dead jobs whose records have left the log since the last reset.
@@ -25,6 +27,11 @@ type deadLedger struct {
 }
 
 func (l *deadLedger) isExactAt(offset int64) bool { return l.complete && offset >= l.exactFrom }
+
+// judges reports whether the list decides if the letter for an offset of r is valid.
+func (l *deadLedger) judges(r Redrive, offset int64) bool {
+	return l.isExactAt(offset) && (!r.EarlierTopic || offset >= l.earlierUntil)
+}
 
 func (p *Partition) deadCount() int64 { return p.kept.jobs + p.ledger.unlisted }
 
@@ -69,12 +76,12 @@ func (p *Partition) countRemoved(jobs int64) {
 }
 
 // NeedsDeadPages reports whether a state that was restored without its pages needs them to count its dead jobs in a log
-// that begins at start. complete says that CompleteDeadList will be called.
-func (p *Partition) NeedsDeadPages(start int64, complete bool) bool {
+// that begins at start.
+func (p *Partition) NeedsDeadPages(start int64) bool {
 	if p.ledger.complete {
 		return p.kept.jobs > 0 && p.kept.first < start
 	}
-	return p.deadCount() > 0 && (complete || start > 0)
+	return p.deadCount() > 0 // only the pages say how many of them are listed
 }
 
 // Adoption turns a Redrive into a request that delivers nothing, and lists the jobs of earlier dead letters.
@@ -98,9 +105,10 @@ func (p *Partition) adopt(r Redrive, start, end int64) (result Redriven) {
 		listed := find(offset)
 		repeated, expired := p.classify(r, offset, listed, start, end)
 		i := slices.IndexFunc(r.Adopt.Letters, func(l Letter) bool { return l.Offset == offset })
+		mayBeRepaired := r.Unreadable && r.Found[offset] == 0 && start <= offset && offset < end
 		switch {
 		case p.ledger.isExactAt(offset):
-		case expired:
+		case expired && !mayBeRepaired:
 			result.Expired = append(result.Expired, offset)
 		case i >= 0 && !repeated && listed == nil && p.unfinishedAt(offset) == nil:
 			l := r.Adopt.Letters[i]
@@ -117,17 +125,18 @@ func (p *Partition) adopt(r Redrive, start, end int64) (result Redriven) {
 	return result
 }
 
-// endAdoption makes the list the only authority if it accounts for every job. Otherwise letters may exist elsewhere, as
-// in an earlier dead-letter topic, and must remain valid.
+// endAdoption makes the list the only authority on the letters that were read. The count cannot show whether an earlier
+// dead-letter topic has others, because release 0.9.0 went on counting the jobs that retention had removed.
 func (p *Partition) endAdoption(expired, start int64) {
 	guessed := expired == math.MaxInt64
 	isMixed := func(r run) bool { return r.cause == Mixed }
-	removed := max(min(p.ledger.unlisted, expired, start), 0)
-	if p.ledger.unlisted == removed && !guessed && !slices.ContainsFunc(p.kept.pages, func(page deadPage) bool { return slices.ContainsFunc(page.decode(), isMixed) }) {
+	if !guessed && !slices.ContainsFunc(p.kept.pages, func(page deadPage) bool { return slices.ContainsFunc(page.decode(), isMixed) }) {
+		p.ledger.earlierUntil = max(p.ledger.earlierUntil, p.ledger.exactFrom)
 		p.ledger.exactFrom = 0
 	}
-	p.countRemoved(removed)
+	p.countRemoved(max(min(p.ledger.unlisted, expired, start), 0))
 	p.ledger.unlisted = 0
+	p.Touch()
 }
 
 // appendLedger follows appendReceipts.
@@ -135,7 +144,7 @@ func (p *Partition) appendLedger(encoded []byte) []byte {
 	if !p.ledger.complete {
 		return encoded
 	}
-	for _, n := range [...]int64{ledgerVersion, p.ledger.exactFrom, p.ledger.removed, p.kept.jobs, p.kept.first} {
+	for _, n := range [...]int64{ledgerVersion, p.ledger.exactFrom, p.ledger.removed, p.kept.jobs, p.kept.first, p.ledger.earlierUntil} {
 		encoded = binary.AppendVarint(encoded, n)
 	}
 	return encoded
@@ -146,18 +155,21 @@ func (p *Partition) restoreLedger(r *snapshotReader) {
 	r.number(ledgerVersion, ledgerVersion)
 	exactFrom, removed := r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
 	listed, first := r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
+	earlierUntil := r.number(0, math.MaxInt64)
 	if r.failed {
 		return
 	}
-	p.ledger = deadLedger{complete: true, exactFrom: min(exactFrom, p.next), unlisted: max(p.deadCount()-listed, 0), removed: removed}
+	p.ledger = deadLedger{complete: true, exactFrom: min(exactFrom, p.next), earlierUntil: min(earlierUntil, p.next),
+		unlisted: max(p.deadCount()-listed, 0), removed: removed}
 	p.kept.jobs, p.kept.first = listed, first
 }
 
 // DeadProgress is the part of a Progress that needs feature level 7.
 type DeadProgress struct {
-	ExactFrom int64 `json:"exact_from"`
-	Listed    int64 `json:"listed"`
-	Removed   int64 `json:"removed,omitempty"`
+	ExactFrom    int64 `json:"exact_from"`
+	EarlierUntil int64 `json:"earlier_until,omitempty"`
+	Listed       int64 `json:"listed"`
+	Removed      int64 `json:"removed,omitempty"`
 	// Packed replace the pages with the same ids in Progress.DeadPages, which has one Mixed range for each.
 	Packed []DeadPage `json:"packed,omitempty"`
 }
@@ -169,7 +181,7 @@ func (p *Partition) exportDead(g *Progress) {
 		g.Dead = max(g.Dead-p.Status(0, 0).DeadPending, 0)
 		return
 	}
-	g.DeadList = &DeadProgress{ExactFrom: p.ledger.exactFrom, Listed: p.kept.jobs, Removed: p.ledger.removed}
+	g.DeadList = &DeadProgress{ExactFrom: p.ledger.exactFrom, EarlierUntil: p.ledger.earlierUntil, Listed: p.kept.jobs, Removed: p.ledger.removed}
 	for i, page := range p.kept.pages {
 		if page.packed() {
 			g.DeadList.Packed = append(g.DeadList.Packed, page.DeadPage)
@@ -185,7 +197,8 @@ func (p *Partition) importDead(g *Progress) error {
 		return p.RestoreDead(g.DeadPages)
 	}
 	p.kept.jobs = min(max(l.Listed, 0), g.Dead)
-	p.ledger = deadLedger{complete: true, exactFrom: min(max(l.ExactFrom, 0), p.next), unlisted: g.Dead - p.kept.jobs, removed: max(l.Removed, 0)}
+	p.ledger = deadLedger{complete: true, exactFrom: min(max(l.ExactFrom, 0), p.next), earlierUntil: min(max(l.EarlierUntil, 0), p.next),
+		unlisted: g.Dead - p.kept.jobs, removed: max(l.Removed, 0)}
 	packed := map[int64]bool{}
 	for _, page := range l.Packed {
 		packed[page.ID] = true

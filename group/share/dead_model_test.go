@@ -240,7 +240,7 @@ func TestStateWithoutItsPages(t *testing.T) {
 	snapshot, _ := k.Snapshot()
 	p, _ := Restore(snapshot)
 	p.RestoreMarks(k.Marks())
-	if s := p.Status(0, 0); s.Dead != 1 || s.DeadUnlisted != 0 || p.NeedsDeadPages(1, true) || !p.NeedsDeadPages(2, true) {
+	if s := p.Status(0, 0); s.Dead != 1 || s.DeadUnlisted != 0 || p.NeedsDeadPages(1) || !p.NeedsDeadPages(2) {
 		t.Errorf("%+v", s)
 	}
 	_ = p.RestoreDead(nil)
@@ -280,9 +280,9 @@ func TestJobIsRedrivenBeforeItsLetterOnlyIfThatIsStuck(t *testing.T) {
 }
 
 func TestDeadListFormats(t *testing.T) {
-	const ledger, packed, mixed = "000000000204021206", "01060602025555000404000001", "0622000810"
+	const ledger, packed, mixed = "00000000020402120602", "01060602025555000404000001", "0622000810"
 	k := newLister(t, false)
-	k.next, k.ledger.exactFrom, k.ledger.removed = 3, 2, 1
+	k.next, k.ledger.exactFrom, k.ledger.removed, k.ledger.earlierUntil = 3, 2, 1, 1
 	k.scatter(8, 2)
 	k.replaceDeadPages(0, 1, append(k.kept.pages[0].decode(), run{19, 19, attributes{state: archiving, count: 2, cause: Exhausted}}), true)
 	k.next = 20
@@ -306,5 +306,43 @@ func TestDeadListFormats(t *testing.T) {
 	k.failOver()
 	if got := hex.EncodeToString(k.stored[0]); got != mixed || k.deadCount() != 9 {
 		t.Errorf("the mixed page is stored as %s, and has %d jobs", got, k.deadCount())
+	}
+}
+
+// newLetterer has rejected three jobs below feature level 7, written their letters, and reached that level.
+func newLetterer(t *testing.T) (keeper, Redrive) {
+	k := keeper{newRig(t, func(s *Settings) { s.DeadLetters = true }), map[int64][]byte{}}
+	for range 3 {
+		k.settle(Reject, "")
+	}
+	k.store()
+	letters := k.Letters(3)
+	k.Archived(letters)
+	k.CompleteDeadList()
+	return k, Redrive{Offsets: []int64{0, 1, 2}, Once: true, Adopt: &Adoption{Letters: letters}}
+}
+
+func TestAdoptionListsAJobWhoseRecordIsCorrupt(t *testing.T) {
+	k, request := newLetterer(t)
+	request.Found, request.Unreadable = map[int64]uint32{0: 0, 1: 0, 2: 7}, true
+	result, _ := k.Redrive(request, 1, k.end)
+	if got := k.listed(); !slices.Equal(got, []int64{1, 2}) || !slices.Equal(result.Expired, []int64{0}) {
+		t.Errorf("%v are listed after %+v", got, result)
+	}
+}
+
+func TestRepeatedAdoptionWaitsOnlyForEarlierChanges(t *testing.T) {
+	k, request := newLetterer(t)
+	k.store()
+	for _, stored := range []bool{false, false, true} {
+		if stored {
+			k.store()
+		}
+		if _, sequence := k.Redrive(request, 0, k.end); k.Committed(sequence) != stored {
+			t.Errorf("stored is %t, but the response waits for %d", stored, sequence)
+		}
+	}
+	if _, sequence := k.Redrive(Redrive{Adopt: &Adoption{Last: true}}, 0, k.end); k.Committed(sequence) {
+		t.Error("the end of the adoption is not stored")
 	}
 }

@@ -183,7 +183,7 @@ func (p *Partition) Truncate(end int64) {
 	}
 	p.marks.remove(end, math.MaxInt64)
 	p.forgetDead(Hole{end, math.MaxInt64})
-	p.ledger.exactFrom = min(p.ledger.exactFrom, end)
+	p.ledger.exactFrom, p.ledger.earlierUntil = min(p.ledger.exactFrom, end), min(p.ledger.earlierUntil, end)
 	for len(p.epochs) > 0 && p.epochs[len(p.epochs)-1].offset >= end {
 		p.epochs = p.epochs[:len(p.epochs)-1]
 	}

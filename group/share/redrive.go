@@ -21,6 +21,8 @@ type Redrive struct {
 	Check []int64 `json:",omitempty"`
 	// Once is for the offsets of dead letters. It leaves out those that are no longer dead.
 	Once bool `json:",omitempty"`
+	// EarlierTopic says that those letters are not from the queue's current dead-letter topic.
+	EarlierTopic bool `json:",omitempty"`
 	// Kept leaves out the records that are not among the dead jobs.
 	Kept bool `json:",omitempty"`
 	// List asks a dry run for Redriven.Repeated.
@@ -96,7 +98,8 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	p.Trim(start)
 	result.Checked = r.Found != nil && len(r.Checksums) > 0
 	if r.Adopt != nil {
-		return p.adopt(r, start, end), p.Touch()
+		result = p.adopt(r, start, end)
+		return result, p.sequence // a repeated adoption needs no store for the jobs that are listed already
 	}
 	offsets, execute := r.Offsets, len(r.Check) == 0
 	if !execute {
@@ -176,7 +179,7 @@ func (p *Partition) classify(r Redrive, offset int64, listed *run, start, end in
 	case r.Kept:
 		repeated = offset >= start && listed == nil
 	case !r.Once, differs && found != 0: // a mark would be about the record that has replaced this one
-	case p.ledger.isExactAt(offset) && !gone:
+	case p.ledger.judges(r, offset) && !gone:
 		repeated = listed == nil
 	default:
 		repeated = p.marks.has(offset)

@@ -235,7 +235,7 @@ func (s *Service) storedStatus(ctx context.Context, groupID string, entry group.
 	}
 	rejoined, _ := state.Position()
 	complete := s.Image().Finalized(meta.FeatureDeadList)
-	outdated := state.NeedsDeadPages(start, complete) || rejoined < next && hasDeadJobs(entry)
+	outdated := state.NeedsDeadPages(start) || rejoined < next && hasDeadJobs(entry)
 	outdated = outdated || state.NeedsWaitingPages(0, start) || rejoined < next && share.HasWaitingPages(entry.Snapshot)
 	if outdated || state.NeedsWaitingPages(s.Now(), start) {
 		if entry, err = s.withDeadJobs(ctx, groupID, entry); err != nil {

@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"ringlog/broker/internal/node"
 	"ringlog/group"
@@ -55,6 +56,12 @@ func (s *Service) completeDeadList(state *share.Partition) {
 	if s.Image().Finalized(meta.FeatureDeadList) {
 		state.CompleteDeadList()
 	}
+}
+
+// MayHaveUnlistedJobs reports from the stored state alone whether a queue may have dead jobs that only letters know.
+func (s *Service) MayHaveUnlistedJobs(ctx context.Context, groupID string) bool {
+	stored, _ := s.ShareStates(ctx, groupID)
+	return slices.ContainsFunc(stored.States, func(entry group.ShareState) bool { return DescribeStored(entry, nil).DeadUnlisted > 0 })
 }
 
 type deadJobsRequest struct {
