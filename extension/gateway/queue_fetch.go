@@ -44,7 +44,8 @@ type lockResult struct {
 	Lease      string
 	LockMillis int32
 	Parts      []lockedPart
-	// Watched says that the node knows lockRequest.Watch, and Offered that it has found jobs.
+	// Watched says that the node has served lockRequest.Watch, so that the next one may follow at once. A node that is
+	// stopping does not wait. Offered says that it has found jobs.
 	Watched, Offered bool `json:",omitempty"`
 }
 
@@ -277,7 +278,8 @@ func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (
 			jobs += a.Last - a.First + 1
 		}
 	}
-	result.LockMillis, result.Watched, result.Offered = l.session.LockMillis(), q.Watch, records.Offered
+	result.LockMillis, result.Offered = l.session.LockMillis(), records.Offered
+	result.Watched = q.Watch && g.draining.Err() == nil
 	if result.Lease = g.leases.grant(l, jobs); jobs == 0 && err != nil {
 		return response, queueError(err)
 	}

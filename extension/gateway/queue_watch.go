@@ -110,8 +110,8 @@ func (g *Gateway) lockInLine(ctx context.Context, w *jobWaiter, led map[int32][]
 	}
 }
 
-// watchLeader gives out turns for one leader. If it cannot watch, because of an error or a node of release 0.9.0, it
-// gives one periodically.
+// watchLeader gives out turns for one leader. If it cannot watch, because of an error or a node that is stopping or
+// runs release 0.9.0, it gives one periodically.
 func (g *Gateway) watchLeader(of worker, line *jobLine, leader int32) {
 	t := &g.jobLines
 	for found := false; ; {

@@ -234,8 +234,9 @@ func (p *sharePartition) cancelLogRead() {
 }
 
 func (p *sharePartition) onLogRead(read *engine.Read) {
-	if read.Parts[0].Err != nil {
-		node.Receive(p.ctx, time.After(node.EmptyAnswerPause)) // the next read would fail at once, too
+	if part := &read.Parts[0]; part.Err != nil || part.Bytes == 0 {
+		// After an error, and during a shutdown, the next read would not wait either.
+		node.Receive(p.ctx, time.After(node.EmptyAnswerPause))
 	}
 	ready := p.lock()
 	defer p.unlock()
