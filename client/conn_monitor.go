@@ -161,7 +161,7 @@ func (c *conn) monitor() {
 			timeout = min(timeout, fencedTimeout)
 		}
 		select {
-		case <-time.After(timeout/silenceChecks - time.Since(checked)):
+		case <-time.After(untilAligned(checked, timeout/silenceChecks)):
 			now := time.Now()
 			c.checkSilence(&s, now, suspected)
 			if s.checks == 0 {

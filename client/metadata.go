@@ -154,7 +154,7 @@ func (m *metadataCache) run(ctx context.Context) {
 // invalidate for holdOff.
 func (m *metadataCache) awaitRefresh(ctx context.Context, holdOff time.Duration) (address string) {
 	var stale signal
-	heldOff, expired := time.After(holdOff), time.After(metadataMaxAge)
+	heldOff, expired := time.After(holdOff), time.After(untilAligned(time.Now(), metadataMaxAge))
 	for {
 		select {
 		case <-heldOff:

@@ -23,6 +23,8 @@ type pool struct {
 	link     *link
 	// carriesRecords is false for the Client's own pool.
 	carriesRecords bool
+	// separatesCalls gives calls their own connections; see connKey.
+	separatesCalls bool
 	// onPush takes ownership of a pushed frame. It is called with nil when a connection fails.
 	onPush func(*frame)
 	// onRejected, if set, receives the errors of Produce requests with acks 0.
@@ -33,7 +35,7 @@ type pool struct {
 	conns map[connKey]*conn
 }
 
-// connKey identifies a connection of a pool. A pool that carries records makes its calls, such as heartbeats and
+// connKey identifies a connection of a pool. A producer or a consumer makes its calls, such as heartbeats and
 // commits, on separate connections, because on a narrow link they would wait for minutes behind the records.
 type connKey struct {
 	address  string
@@ -43,7 +45,7 @@ type connKey struct {
 func newPool(ctx context.Context, c *Client, onPush func(*frame)) *pool {
 	return &pool{
 		ctx: ctx, config: &c.config, log: &c.log, counters: &c.counters, roster: &c.metadata.roster, gates: &c.metadata.gates,
-		link: &c.link, carriesRecords: c.conns != nil, onPush: onPush, conns: map[connKey]*conn{},
+		link: &c.link, carriesRecords: c.conns != nil, separatesCalls: c.conns != nil, onPush: onPush, conns: map[connKey]*conn{},
 	}
 }
 
@@ -53,7 +55,7 @@ func (p *pool) get(address string) (*conn, error) { return p.connect(connKey{add
 
 // getForCalls is get for the connection that call uses.
 func (p *pool) getForCalls(address string) (*conn, error) {
-	return p.connect(connKey{address, p.carriesRecords})
+	return p.connect(connKey{address, p.separatesCalls})
 }
 
 func (p *pool) connect(key connKey) (*conn, error) {

@@ -118,7 +118,7 @@ func (m *metadataCache) watchBroker(ctx context.Context, position int) {
 		select {
 		case <-changed:
 		case <-r.replaced:
-		case <-time.After(metadataMaxAge):
+		case <-time.After(untilAligned(time.Now(), metadataMaxAge)):
 		case <-ctx.Done():
 		}
 	}

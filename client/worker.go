@@ -95,6 +95,7 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 	connected, disconnect := context.WithCancelCause(c.ctx)
 	w := &worker{client: c, config: config, tasks: make(chan *task, config.Concurrency+config.Prefetch), feeds: map[string]*jobFeed{}, budget: newBudget(&config)}
 	w.conns = newPool(connected, c, c.metadata.onPush)
+	w.conns.separatesCalls = false // renewals share the connection of their jobs anyway, and are more urgent than heartbeats
 	defer w.conns.wait()
 	defer disconnect(ErrClosed)
 	w.stopping, w.stop = context.WithCancelCause(ctx)
@@ -220,7 +221,8 @@ func (w *worker) heartbeat() (leave func()) {
 // awaitHeartbeat waits for the interval, or less if a topic is missing, new or without a leader. It reports whether
 // the worker goes on.
 func (w *worker) awaitHeartbeat(interval time.Duration) bool {
-	for due := time.Now().Add(interval); pause(w.stopping, min(time.Until(due), heartbeatIntervalMax)); {
+	now := time.Now()
+	for due := now.Add(untilAligned(now, interval)); pause(w.stopping, min(time.Until(due), heartbeatIntervalMax)); {
 		if !time.Now().Before(due) || !w.readsAllTopics() {
 			return true
 		}

@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	acquireWait = 20 * time.Second
+	// acquireWait leaves room for untilAligned below the 20 s that a broker allows.
+	acquireWait = 20*time.Second - alignmentStep
 	// requestCheck is the period in which a request that should have ended is checked.
 	requestCheck = 100 * time.Millisecond
 	// silentChecksMax is after how many periods without a byte from a broker its room goes to other feeds.
@@ -130,6 +131,9 @@ func (f *jobFeed) request(s *feedStep) {
 	w := f.worker
 	request := &wire.Exchange{Mode: s.mode, Acquire: wire.Acquire{Group: w.config.Group, RecordsMax: int32(s.jobs), Partitions: s.partitions}}
 	wait := s.wait
+	if wait > 0 {
+		wait = untilAligned(time.Now(), wait)
+	}
 	if len(f.failing) > 0 && !time.Now().Before(f.retryAt) {
 		f.failing = nil
 	}

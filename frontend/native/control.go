@@ -24,7 +24,6 @@ var handlers = map[wire.Kind]handler{
 	wire.KindAuthenticate:    (*call).authenticate,
 	wire.KindSession:         handle((*call).describeSession),
 	wire.KindRenewSession:    handle((*call).renewSession),
-	wire.KindPing:            handle((*call).ping),
 	wire.KindMetadata:        handle((*call).metadata),
 	wire.KindCreateTopic:     handle((*call).createTopic),
 	wire.KindCreateTopicV2:   handle((*call).createTopicV2),
@@ -135,5 +134,3 @@ func (c *call) release() {
 	c.protocol.options.Memory.Give(&c.holding)
 	c.controls.Add(-1)
 }
-
-func (c *call) ping(context.Context, *wire.Empty) (wire.Message, error) { return &wire.Empty{}, nil }

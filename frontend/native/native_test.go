@@ -309,8 +309,13 @@ func TestControlRequestsAreBounded(t *testing.T) {
 	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
 	c := newFakeConn(t, b, buffer.NewPool("test", 4<<20))
 	c.session.(*session).controls.Add(controlsMax)
-	c.send(encode(wire.KindPing, 1, &wire.Empty{}))
+	c.send(encode(wire.KindMetadata, 1, &wire.MetadataRequest{}))
 	if h := c.next(); h.Code != wire.CodeUnavailable {
 		t.Errorf("got %+v, want %v", h, wire.CodeUnavailable)
 	}
+	c.send(encode(wire.KindPing, 2, &wire.Empty{}))
+	if len(c.replies) == 0 {
+		t.Error("a Ping was not answered within Receive")
+	}
+	c.expect(wire.KindPing, 2)
 }

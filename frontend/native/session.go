@@ -129,6 +129,8 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		err = s.hello(h, body)
 	case produces:
 		err = s.produce(h, frame, body)
+	case h.Kind == wire.KindPing: // without a goroutine, because every idle connection sends these
+		s.respond(h, &wire.Empty{}, s.codec.Decode(body, &wire.Empty{}))
 	case h.Kind == wire.KindProgress:
 		err = s.enableProgress(h, body)
 	case h.Kind == wire.KindCredit:

@@ -3,7 +3,9 @@ package nativetest
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -29,7 +31,8 @@ func patientQueues(nodes int) servertest.Options {
 func TestWorkIsSharedOnOneBroker(t *testing.T) {
 	t.Parallel()
 	run(t, patientQueues(1), workersShareOnePartition, crashedWorkerHoldsUpNoJob, partitionsTakeTurns, kafkaAndNativeWorkersShareOnePartition,
-		acceptsSurviveRejectedRequests, workerGetsOnlyItsPartOfABatch, waitingFetchesOfFrontendsShareJobs, workEndsQuietlyBeforeItBegins)
+		acceptsSurviveRejectedRequests, workerGetsOnlyItsPartOfABatch, waitingFetchesOfFrontendsShareJobs, workEndsQuietlyBeforeItBegins,
+		workerHasOneConnectionToItsBroker, workerRunsOnlyTheCommittedJobsOfCompressedBatches)
 }
 
 func TestWorkIsSharedOnThreeBrokers(t *testing.T) {
@@ -290,4 +293,54 @@ func workEndsQuietlyBeforeItBegins(f *fixture) {
 	ctx, stop := context.WithCancel(f.ctx)
 	stop()
 	f.check(f.Work(ctx, client.WorkerConfig{Group: f.name, Topics: []string{f.name}}, func(context.Context, client.Job) error { return nil }))
+}
+
+func workerHasOneConnectionToItsBroker(f *fixture) {
+	f.create(1)
+	var links sync.Map
+	f.setRule(func(p *frame) bool {
+		if p.Kind == wire.KindFindCoordinator || p.Kind == wire.KindQueueHeartbeat || p.Kind == wire.KindExchange {
+			links.Store(p.link, true)
+		}
+		return true
+	})
+	f.store(0, 0, 1)
+	f.workOff(1)
+	count := 0
+	for range links.Range {
+		count++
+	}
+	if count != 1 {
+		f.Errorf("the worker used %d connections", count)
+	}
+}
+
+// The worker gets excerpts, because each batch has many jobs and is still large after its compression.
+func workerRunsOnlyTheCommittedJobsOfCompressedBatches(f *fixture) {
+	const batch = 40
+	f.create(1)
+	var want []int
+	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
+		producer, err := kgo.NewClient(kgo.SeedBrokers(f.cluster.KafkaAddrs()...), kgo.TransactionalID(f.name+strconv.Itoa(i)), kgo.DefaultProduceTopic(f.name),
+			kgo.ProducerBatchCompression(codec), kgo.ManualFlushing())
+		f.check(err)
+		defer producer.Close()
+		for j, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
+			numbers := span((2*i+j)*batch, (2*i+j+1)*batch)
+			f.check(producer.BeginTransaction())
+			for _, n := range numbers {
+				key := make([]byte, 200)
+				_, _ = rand.NewChaCha8([32]byte{byte(n)}).Read(key[:100])
+				producer.Produce(f.ctx, &kgo.Record{Key: key, Value: []byte(strconv.Itoa(n))}, nil)
+			}
+			f.check(producer.Flush(f.ctx))
+			f.check(producer.EndTransaction(f.ctx, end))
+			if end == kgo.TryCommit {
+				want = append(want, numbers...)
+			}
+		}
+	}
+	if got := f.workOff(len(want)); !slices.Equal(got, want) {
+		f.Errorf("ran jobs %v, want %v", got, want)
+	}
 }
