@@ -2,6 +2,7 @@ package meta
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -93,6 +94,21 @@ type AlterAccess struct {
 	DecoyKey    Secret       // used if there is none yet
 	// Bootstrap makes the command do nothing if a user was ever created.
 	Bootstrap bool
+	// ExistingUsers makes the command fail if it names a user without a credential. It needs FeatureEndedLogins.
+	ExistingUsers bool `json:"existing_users,omitempty"`
+}
+
+// ErrUnknownUser is returned for a change to a user that has no credential.
+var ErrUnknownUser = errors.New("there is no such user")
+
+// CheckUsersExist fails unless each of the credentials belongs to a user that has one.
+func (a *Access) CheckUsersExist(credentials []Credential) error {
+	for _, c := range credentials {
+		if !a.HasUser("User:" + c.User) {
+			return fmt.Errorf("cannot change the password of %.256q: %w", c.User, ErrUnknownUser)
+		}
+	}
+	return nil
 }
 
 // EndingLogins returns the command so that every node ends the logins of the credentials that it changes. Each
@@ -116,6 +132,11 @@ func (command AlterAccess) apply(c *change) (Result, error) {
 	next := *before
 	if command.Bootstrap && next.DecoyKey != "" {
 		return Applied{Index: c.next.Index}, nil
+	}
+	if command.ExistingUsers {
+		if err := before.CheckUsersExist(command.Credentials); err != nil {
+			return nil, err
+		}
 	}
 	for _, acl := range command.AddACLs {
 		if err := acl.Check(); err != nil {

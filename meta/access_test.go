@@ -1,6 +1,9 @@
 package meta
 
 import (
+	"errors"
+	"fmt"
+	"os"
 	"reflect"
 	"testing"
 )
@@ -21,5 +24,26 @@ func TestAccessSectionFormat(t *testing.T) {
 	}
 	if encodeAccess(e, image); string(e.dst) != stored {
 		t.Errorf("encoded %q", e.dst)
+	}
+}
+
+func TestChangeToExistingUsersCreatesNone(t *testing.T) {
+	credential := Credential{"a", 1, 4096, "s", "k", "v"}
+	change := AlterAccess{Credentials: []Credential{credential}, ExistingUsers: true}.EndingLogins()
+	frame := AppendCommand(nil, change)
+	if want, err := os.ReadFile("testdata/existing-users-12.hex"); err != nil || fmt.Sprintf("%x\n", frame) != string(want) {
+		t.Errorf("the stored format changed (%v):\n%x", err, frame)
+	}
+	decoded, err := DecodeCommand(frame)
+	if err != nil || !reflect.DeepEqual(decoded, change) {
+		t.Fatalf("the command is read as %+v: %v", decoded, err)
+	}
+	image := applyAll(t, NewImage(), FormatCluster{ClusterID: "c"}, RaiseLevel{Level: LevelMax})
+	if _, _, _, err := Apply(image, image.Index+1, decoded); !errors.Is(err, ErrUnknownUser) {
+		t.Errorf("without the user: %v", err)
+	}
+	image = applyAll(t, image, AlterAccess{Credentials: []Credential{{"a", 2, 4096, "s", "old", "v"}}}, decoded)
+	if stored, _ := image.Access().Credential("a", 1); stored != credential {
+		t.Errorf("an existing user has received %+v", stored)
 	}
 }

@@ -70,6 +70,7 @@ var commandTypes = map[commandKind]commandType{
 	kindRestartLogs:         {FeatureDiskRecovery, FeatureDiskRecovery.Level().frameVersion(), decodeRestartLogs},
 	kindNodeSettings:        {FeatureControllerSettings, FeatureControllerSettings.Level().frameVersion(), decodeRecordNodeSettings},
 	kindSessionTimeout:      {FeatureEarlyFencing, FeatureEarlyFencing.Level().frameVersion(), decodeRecordSessionTimeout},
+	kindAlterExistingUsers:  {FeatureEndedLogins, FeatureEndedLogins.Level().frameVersion(), decodeAlterExistingUsers},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

@@ -2,9 +2,17 @@ package meta
 
 import "math"
 
-const kindAlterAccess commandKind = 32
+const (
+	kindAlterAccess        commandKind = 32
+	kindAlterExistingUsers commandKind = 203
+)
 
-func (AlterAccess) kind() commandKind { return kindAlterAccess }
+func (command AlterAccess) kind() commandKind {
+	if command.ExistingUsers {
+		return kindAlterExistingUsers
+	}
+	return kindAlterAccess
+}
 
 func (command AlterAccess) encode(e *encoder) {
 	encodeList(e, command.AddACLs, e.acl)
@@ -38,6 +46,12 @@ func decodeAlterAccess(d *decoder) Command {
 		}),
 		DecoyKey: Secret(d.text()), Bootstrap: d.boolean(),
 	}
+}
+
+func decodeAlterExistingUsers(d *decoder) Command {
+	command := decodeAlterAccess(d).(AlterAccess)
+	command.ExistingUsers = true
+	return command
 }
 
 func (e *encoder) acl(a ACL) {

@@ -48,7 +48,7 @@ func TestNothingIsAddedToAReleasedLevel(t *testing.T) {
 
 func TestEveryCommandNamesItsFeature(t *testing.T) {
 	files, _ := filepath.Glob("*.go")
-	declared := []string{"RecordGaps with transactions"} // the only command with a second kind
+	declared := []string{"RecordGaps with transactions", "AlterAccess for existing users"} // the commands with a second kind
 	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {

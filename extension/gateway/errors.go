@@ -32,7 +32,7 @@ var codes = []struct {
 }{
 	{extension.ErrUnauthenticated, []error{security.ErrAuthentication, security.ErrUnauthenticated}},
 	{extension.ErrDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrClusterDenied, security.ErrReadOnly}},
-	{extension.ErrNotFound, []error{broker.ErrUnknownTopic, meta.ErrUnknownTopic, topicadmin.ErrUnknownUser}},
+	{extension.ErrNotFound, []error{broker.ErrUnknownTopic, meta.ErrUnknownTopic, meta.ErrUnknownUser}},
 	{extension.ErrThrottled, []error{security.ErrQuota}},
 	{extension.ErrStorage, []error{broker.ErrLogOffline, broker.ErrNoSpace, broker.ErrStorage, broker.ErrUnreadable, broker.ErrCorruptLog, record.ErrCorrupt}},
 	{extension.ErrUnavailable, []error{

@@ -17,11 +17,8 @@ import (
 // stays the same, or in a planned rotation. Kafka's own request never comes here: its salt is new each time, so the broker
 // cannot tell a new password from one that an operator applies again.
 
-// Errors of the changes to a user.
-var (
-	ErrUnknownUser      = errors.New("there is no such user")
-	ErrMissedCredential = errors.New("the user has just received another credential, which is still valid; repeat the change")
-)
+// ErrMissedCredential is returned after a change to a user that was planned from outdated metadata.
+var ErrMissedCredential = errors.New("the user has just received another credential, which is still valid; repeat the change")
 
 const (
 	passwordChangeTimeout = time.Minute
@@ -55,9 +52,6 @@ func (c Client) SetPassword(ctx context.Context, change PasswordChange) (result 
 		return result, err
 	}
 	access, user := c.Broker.Image().Access(), change.Credentials[0].User
-	if change.MustExist && !access.HasUser("User:"+user) {
-		return result, fmt.Errorf("cannot change the password of %.256q: %w", user, ErrUnknownUser)
-	}
 	command := meta.AlterAccess{Credentials: slices.Clone(change.Credentials)}
 	for i, credential := range command.Credentials {
 		switch stored, exists := access.Credential(user, credential.Mechanism); {
@@ -75,6 +69,13 @@ func (c Client) SetPassword(ctx context.Context, change PasswordChange) (result 
 	// is for those that were created meanwhile.
 	if err := c.revokeTokens(ctx, user, &result); err != nil {
 		return result, err
+	}
+	if image := c.Broker.Image(); change.MustExist && image.Finalized(meta.FeatureEndedLogins) {
+		proposal.ExistingUsers = true
+	} else if change.MustExist { // older nodes cannot check that, so a deletion that is being committed goes unnoticed
+		if err := image.Access().CheckUsersExist(command.Credentials); err != nil {
+			return result, err
+		}
 	}
 	err = c.Broker.AlterAccess(ctx, proposal)
 	if security.Committed(err) {
