@@ -116,3 +116,18 @@ func TestDefaultSecurityRecordAllowsAnotherLogin(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedJoinIsNotTakenForLostSecurity(t *testing.T) {
+	image := imageAtLevel(t, meta.LevelMax, true)
+	user := meta.AlterAccess{Credentials: []meta.Credential{{User: "prepared", Mechanism: 1, Iterations: 4096}}}
+	image, _, _, err := meta.Apply(image, image.Index+1, user)
+	mustSucceed(t, err)
+	open := securityPolicy{byDefault: true, unsecured: true, has: map[string]bool{"clients.sasl": false, clientLogin: false, clientACLs: false}}
+	g := &securityGuard{node: 1, policy: open}
+	if err := g.load(securityCopies{}, image); err != nil {
+		t.Errorf("a member that has yet to register with an open cluster: %v", err)
+	}
+	if err := g.CheckPeer(newcomerPrefix + "clients.sasl"); !errors.Is(err, cluster.ErrSecurityRemoved) {
+		t.Errorf("the same member in a secured cluster: %v", err)
+	}
+}

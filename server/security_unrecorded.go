@@ -60,6 +60,10 @@ func (p securityPolicy) checkStoredAccess(node int32, own, notes securityRecord,
 	if p.hasFile || !p.byDefault && !p.keep || stored.RecordedOpen(node) {
 		return nil
 	}
+	// A node that was interrupted while it joined has the cluster's users, but has never served. The members check it instead.
+	if _, registered := stored.Node(node); stored.Clustered() && !registered {
+		return nil
+	}
 	// Before finalization, a record says nothing about ACLs.
 	omitsACLs := !stored.Finalized(meta.FeatureDefaultSecurity) && own["clients.sasl"].number == 0 && own["clients.certificates"].number == 0
 	implied := securityRecord{}
