@@ -47,6 +47,7 @@ type fileCheck struct {
 	budget   int    // files that the rotation may still check in this interval
 	ownDue   bool   // the shard's own files are to be checked
 	halted   bool   // the journal is gone, so all appends wait
+	remote   bool   // disk.Info.Remote
 
 	spentUntil             time.Duration // appends look up no files before then
 	journalName, stageName string
@@ -64,6 +65,7 @@ func (c *fileCheck) begin(s *shard) {
 	if interval := s.options.FileCheckInterval; interval > 0 {
 		s.timers.set(&c.timer, s.now+interval, c)
 		c.journalName, c.stageName = segment.JournalName(s.slot), segment.StageName(s.slot)
+		c.remote = s.disk.Info().Remote
 	}
 }
 
@@ -90,14 +92,14 @@ func (c *fileCheck) beforeAppend(l *Log) {
 	s := l.shard
 	c.lookUpFiles(l)
 	interval, age := s.options.FileCheckInterval, s.since(l.fileCheck.at)
-	if interval == 0 || age < interval {
+	if interval == 0 || age < interval && !c.remote {
 		return
 	}
 	if !l.fileCheck.queued {
 		l.fileCheck.queued = true
 		c.queue = append(c.queue, l)
 	}
-	if age >= trustedIntervals*interval {
+	if age >= trustedIntervals*interval || c.remote {
 		l.fileCheck.awaited = true
 		c.drain(s)
 	}

@@ -17,6 +17,9 @@ import (
 //
 // A lookup costs far less than a write, but as much as an append. Appends therefore share a budget. Above it, a few small
 // batches can still be acknowledged after a change, and accepting the log's end moves them to salvage.
+//
+// On a remote file system each lookup can be a request to the server. That would hold up the shard, and if the server hangs,
+// no operation would be in flight to show it. There the frontiers wait for the queue of file_check.go after every append.
 
 const (
 	// lookupInterval is the mean time between the appends of a shard that look up their files.
@@ -27,7 +30,7 @@ const (
 
 // finder returns nil if the shard does not look up files.
 func (s *shard) finder() disk.Finder {
-	if s.options.FileCheckInterval == 0 {
+	if s.options.FileCheckInterval == 0 || s.disk.Info().Remote {
 		return nil
 	}
 	finder, _ := s.disk.(disk.Finder)

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/portable"
 	"ringlog/engine/segment"
 	"ringlog/record"
 )
@@ -22,9 +24,40 @@ var (
 	appendConfigs = map[string]LogConfig{"durable": {}, "relaxed": {FlushMessages: 1000}}
 )
 
+// remoteDisk is a real directory that poses as a remote file system.
+type remoteDisk struct {
+	disk.Disk
+	t *testing.T
+}
+
+func (d remoteDisk) Info() disk.Info {
+	info := d.Disk.Info()
+	info.Remote = true
+	return info
+}
+
+func (d remoteDisk) Find(directory, name string) disk.FileStatus {
+	d.t.Errorf("the shard waits for the server to look up %s/%s", directory, name)
+	return disk.FileStatus{Err: errNoStatus}
+}
+
+// onRemoteDisk is an option of usedRig.
+func onRemoteDisk(t *testing.T, r *rig) {
+	r.opened = func() (disk.Disk, error) {
+		d, err := portable.New(r.root, portable.Options{Workers: 4})
+		if err == nil {
+			r.realDisks = append(r.realDisks, d)
+		}
+		return remoteDisk{d, t}, err
+	}
+}
+
 // usedRig has a log in a real directory whose older records are in no journal, and that has just been checked.
-func usedRig(t *testing.T, config LogConfig) *rig {
+func usedRig(t *testing.T, config LogConfig, options ...func(*testing.T, *rig)) *rig {
 	r := newRig(t)
+	for _, apply := range options {
+		apply(t, r)
+	}
 	r.config = config
 	r.tune = func(o *Options) {
 		checkingFiles(o)
@@ -43,7 +76,7 @@ func usedRig(t *testing.T, config LogConfig) *rig {
 }
 
 // forEachChangedSegment calls check for every kind of append, right after every mistake.
-func forEachChangedSegment(t *testing.T, check func(t *testing.T, prepare func() *rig, bytes int)) {
+func forEachChangedSegment(t *testing.T, check func(t *testing.T, prepare func() *rig, bytes int), options ...func(*testing.T, *rig)) {
 	changes := maps.Clone(mistakes)
 	changes["directory removed"] = func(path string) error { return os.RemoveAll(filepath.Dir(path)) }
 	changes["directory renamed"] = func(path string) error { return os.Rename(filepath.Dir(path), filepath.Dir(path)+".away") }
@@ -53,7 +86,7 @@ func forEachChangedSegment(t *testing.T, check func(t *testing.T, prepare func()
 				t.Run(fmt.Sprint(change, ",", size, ",", durability), func(t *testing.T) {
 					t.Parallel()
 					check(t, func() *rig {
-						r := usedRig(t, config)
+						r := usedRig(t, config, options...)
 						if err := apply(filepath.Join(r.root, r.log.active.path())); err != nil {
 							t.Fatal(err)
 						}
@@ -80,6 +113,15 @@ func TestNoAppendIsAcknowledgedAfterItsSegmentWasChanged(t *testing.T) {
 			t.Errorf("the append is acknowledged, or the log's failure is %v", r.log.Failure())
 		}
 	})
+}
+
+func TestRemoteSegmentIsCheckedOutsideTheShard(t *testing.T) {
+	forEachChangedSegment(t, func(t *testing.T, prepare func() *rig, bytes int) {
+		r := prepare()
+		if r.acknowledges(batchOf(1, 1, bytes, 1)) || !errors.Is(r.log.Failure(), ErrCorrupt) {
+			t.Errorf("the append is acknowledged, or the log's failure is %v", r.log.Failure())
+		}
+	}, onRemoteDisk)
 }
 
 // holds reports whether a file that still has a name contains the data.

@@ -165,7 +165,7 @@ type BlockingRunner interface {
 // Finder is a Disk that can look up a file on the caller's thread.
 type Finder interface {
 	// Find is a Stat of one file, without Path and ModifiedNanos. The kernel caches the path of an open file, so for such a
-	// file it does not wait for the device. REQUIRES: not concurrent with Close.
+	// file it does not wait for the device. REQUIRES: not Info.Remote; not concurrent with Close.
 	Find(directory, name string) FileStatus
 }
 
@@ -315,4 +315,6 @@ type Info struct {
 	Name   string // "uring", "portable", "crash"
 	Direct bool   // whether writes bypass the page cache
 	Reason string // why this one was chosen over another, in a sentence; "" when it was asked for
+	// Remote says that looking up even an open file may wait for a server, as on NFS and FUSE.
+	Remote bool
 }

@@ -108,6 +108,7 @@ func New(root string, options Options) (disk.Disk, error) {
 			Name:   "portable",
 			Direct: !options.Buffered && system.TakesDirect(handleRoot),
 			Reason: options.Reason,
+			Remote: system.IsRemote(int(lock.Fd())),
 		},
 		jobs:    make(chan job, options.Workers*queuedPerWorker),
 		wake:    make(chan struct{}, 1),

@@ -77,7 +77,7 @@ func Over(maker Maker, root string, options Options) (disk.Disk, error) {
 		d.release()
 		return nil, fmt.Errorf("disk: open root: %w", err)
 	}
-	d.info = disk.Info{Name: maker.Name, Direct: !options.Buffered && system.TakesDirect(d.root), Reason: options.Reason}
+	d.info = disk.Info{Name: maker.Name, Direct: !options.Buffered && system.TakesDirect(d.root), Reason: options.Reason, Remote: system.IsRemote(d.rootFD)}
 	if d.ring, err = maker.New(count); err != nil {
 		d.release()
 		return nil, fmt.Errorf("disk: %w", explain(err))

@@ -9,6 +9,23 @@ import (
 	"ringlog/engine/disk"
 )
 
+// zfsMagic is missing from package unix.
+const zfsMagic = 0x2fc12fc1
+
+// IsRemote returns disk.Info.Remote for a directory. That is true for any file system that is not known to be local.
+func IsRemote(directory int) bool {
+	var status unix.Statfs_t
+	if unix.Fstatfs(directory, &status) != nil {
+		return true
+	}
+	switch uint32(status.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.BCACHEFS_SUPER_MAGIC, zfsMagic,
+		unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC:
+		return false
+	}
+	return true
+}
+
 // Find implements disk.Finder below the directory root. It asks for no times: since Linux 6.13 that would make the next write
 // update the inode. It allocates nothing, unlike unix.Statx.
 func Find(root int, directory, name string) disk.FileStatus {
