@@ -24,10 +24,12 @@ func (i *Image) RecordedSecured(broker int32) bool {
 	return settings[SecuredSetting] != ""
 }
 
-// RecordedOpen reports whether a node has recorded its settings, and last did so without SecuredSetting.
+// RecordedOpen reports whether a node is known to have last run without SecuredSetting. An open broker often records no
+// settings at all. From FeatureDefaultSecurity on that is proof too, because every secured member of a cluster does.
 func (i *Image) RecordedOpen(node int32) bool {
 	settings, recorded := i.settingsOf(node)
-	return recorded && settings[SecuredSetting] == ""
+	known := recorded || i.Clustered() && i.Finalized(FeatureDefaultSecurity)
+	return known && settings[SecuredSetting] == ""
 }
 
 // MayHaveSecuredBroker reports whether a broker has recorded SecuredSetting, or has yet to record its settings.

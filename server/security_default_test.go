@@ -118,7 +118,7 @@ func TestDefaultSecurityRecordAllowsAnotherLogin(t *testing.T) {
 }
 
 func TestInterruptedJoinIsNotTakenForLostSecurity(t *testing.T) {
-	image := imageAtLevel(t, meta.LevelMax, true)
+	image := imageAtLevel(t, 5, true)
 	user := meta.AlterAccess{Credentials: []meta.Credential{{User: "prepared", Mechanism: 1, Iterations: 4096}}}
 	image, _, _, err := meta.Apply(image, image.Index+1, user)
 	mustSucceed(t, err)

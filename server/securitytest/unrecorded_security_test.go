@@ -89,3 +89,18 @@ func TestStoredUsersAndACLsStandInForTheRecord(t *testing.T) {
 		}
 	}
 }
+
+// Release 0.9.0 notes nothing about users that it does not enforce, and the Helm chart has no configuration file.
+func TestOpenClusterWithPreparedUsersIsUpgraded(t *testing.T) {
+	t.Parallel()
+	dir, peer := t.TempDir(), fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0])
+	node := []string{"data-dir=" + dir, "node-id=1", "peer-addr=" + peer, "peers=1@" + peer}
+	check(serveOnce(t, "", node, func(admin *kadm.Client) {
+		user := kadm.UpsertSCRAM{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}
+		check(must(admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{user})).Error())
+	}))
+	check(os.Remove(filepath.Join(dir, "ringlog.security")))
+	if err := serveOnce(t, "", node, nil); err != nil {
+		t.Error(err)
+	}
+}
