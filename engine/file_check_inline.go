@@ -16,7 +16,7 @@ import (
 //	                                was changed.
 //
 // A lookup costs far less than a write, but as much as an append. Appends therefore share a budget. Above it, a few small
-// batches can still be acknowledged after a change, and accepting the log's end moves them to salvage.
+// batches can still be acknowledged after a change, and accepting the loss recovers them.
 //
 // On a remote file system each lookup can be a request to the server. That would hold up the shard, and if the server hangs,
 // no operation would be in flight to show it. There the frontiers wait for the queue of file_check.go after every append.
