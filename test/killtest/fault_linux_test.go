@@ -145,7 +145,7 @@ func testHangingDisk(t *testing.T) {
 	client := newClient(t, broker.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	answered := make(chan error, 1)
 	go func() { answered <- subjects[0].sendOnce(ctx, client) }()
-	awaitHealth(t, broker, http.StatusOK, "the disk is slow")
+	awaitHealth(t, broker, http.StatusOK, "has a disk that does not respond")
 	awaitLog(t, broker, "the disk is not responding")
 	slow := broker.Metric("ringlog_engine_slow_total") // each shard counts
 	if broker.Metric("ringlog_engine_oldest_operation_seconds") < 5 || slow == 0 || slow > 1 && ringlogtest.ShardSettings() == nil {

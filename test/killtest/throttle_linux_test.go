@@ -52,7 +52,7 @@ func TestThrottledDisk(t *testing.T) {
 	load := startLoad(t, subjects, rand.New(rand.NewPCG(3, 3)))
 	took := make(chan time.Duration, 1)
 	go func() { took <- produce() }()
-	awaitHealth(t, broker, http.StatusOK, "the disk is slow")
+	awaitHealth(t, broker, http.StatusOK, "disk") // it is slow, or at times does not respond
 	awaitLog(t, broker, "the disk is slow")
 	for _, s := range subjects { // who reads is answered
 		s.read(t, broker.Address)
