@@ -105,18 +105,18 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // builtInHandler serves everything but Options.Routes.
 func builtInHandler(options *Options) http.Handler {
 	mux := http.NewServeMux()
+	// The next four paths ignore unknown parameters. Monitors add their own, and would take a rejection for an outage.
 	// Sooner than the server's own write timeout, or nobody would read why.
-	mux.Handle("GET /metrics", taking(nil, http.TimeoutHandler(metricsHandler(options), options.RequestTimeout*3/4, "admin: the metrics take too long\n")))
-	probeParameters := params.Texts("format")
+	mux.Handle("GET /metrics", http.TimeoutHandler(metricsHandler(options), options.RequestTimeout*3/4, "admin: the metrics take too long\n"))
 	diagnose := options.Diagnose
 	if diagnose == nil {
 		diagnose = options.Health
 	}
-	mux.Handle("GET /livez", taking(probeParameters, healthHandler(options, options.Health, func(h *Health) bool { return h.Alive })))
-	mux.Handle("GET /readyz", taking(probeParameters, healthHandler(options, options.Health, func(h *Health) bool { return h.Ready })))
-	mux.Handle("GET /healthz", taking(probeParameters, healthHandler(options, diagnose, func(h *Health) bool { return h.Healthy })))
+	mux.Handle("GET /livez", healthHandler(options, options.Health, func(h *Health) bool { return h.Alive }))
+	mux.Handle("GET /readyz", healthHandler(options, options.Health, func(h *Health) bool { return h.Ready }))
+	mux.Handle("GET /healthz", healthHandler(options, diagnose, func(h *Health) bool { return h.Healthy }))
 	for _, probe := range options.Probes {
-		parameters := probeParameters
+		parameters := params.Texts("format")
 		if probe.BeginWait != nil {
 			parameters = parameters.Texts("wait")
 		}

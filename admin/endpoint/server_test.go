@@ -291,3 +291,18 @@ func TestOptionsReportEveryFault(t *testing.T) {
 		}
 	}
 }
+
+// A rejected probe would restart a healthy broker, and a rejected scrape would silence its alerts.
+func TestMonitorsAndLinksMayAddParameters(t *testing.T) {
+	server := start(t, func(o *endpoint.Options) {
+		o.Health = func(context.Context) endpoint.Health { return endpoint.Health{Alive: true, Ready: true, Healthy: true} }
+	})
+	for path, want := range map[string]int{
+		"/livez?verbose": 200, "/readyz?source=balancer": 200, "/healthz?format=plain": 200, "/metrics?format=prometheus": 200,
+		"/v1/?_=1700000000": 200, "/?utm_source=alert&utm_medium=chat&fbclid=x": 200, "/v1/?limit=1": 400,
+	} {
+		if status, _, body := get(t, server, path); status != want {
+			t.Errorf("%s: status %d, want %d: %s", path, status, want, body)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -42,8 +43,9 @@ func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
 	var index struct{ Paths []string }
 	_, text := send(t, http.MethodGet, "http://"+s.AdminAddress+"/v1/")
 	must(t, json.Unmarshal([]byte(text), &index))
+	monitored := []string{"/metrics", "/livez", "/readyz", "/healthz"} // these ignore what a monitor adds
 	for _, path := range append(index.Paths, "/v1/") {
-		if path != "/ui/" {
+		if path != "/ui/" && !slices.Contains(monitored, path) {
 			addresses = append(addresses, "http://"+s.AdminAddress+path)
 		}
 		if page, found := strings.CutPrefix(path, "/v1/console/"); found {
@@ -86,8 +88,8 @@ func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
 		"GET /v1/lag?cluster=1":                            "true or false",
 		"GET /v1/broker?limit=1":                           "no parameters",
 		"GET /v1/topics?limit=1;after=t":                   "malformed",
-		"GET /readyz?wait=30s":                             "unknown parameter",
-		"GET /healthz?format=yaml":                         "json or text",
+		"GET /stopz?wiat=30s":                              "unknown parameter",
+		"GET /restartz?format=yaml":                        "json or text",
 		"GET /v1/console/records?topic=t&committed=0":      "true or false",
 		"GET /v1/console/records-export?topic=t&limit=1":   "unknown parameter",
 		"POST /v1/console/produce?topic=t&tombstone=1":     "true or false",
@@ -130,7 +132,7 @@ func TestFormsRejectWhatTheyDoNotUnderstand(t *testing.T) {
 	b.expect("is not a wildcard")
 	s.expectOutput("ringlog acl list --json", "[]\n")
 
-	b.open(s.ui("set-user?user=User:dave"))
+	b.open(s.ui("set-user?user=User:dave&utm_source=wiki"))
 	b.fill("password", testPassword, "repeat", testPassword)
 	b.click("Create user")
 	b.expect(`write "dave"`)
@@ -172,5 +174,4 @@ func TestFormRunsOnceOnAnyBroker(t *testing.T) {
 	})
 	b.click("Produce") // with the token of the broker that showed the error
 	b.expect("The record was produced")
-
 }

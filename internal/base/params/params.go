@@ -87,6 +87,7 @@ func (s Set) Check(values url.Values) error {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		kind, known := s[name]
 		switch {
+		case !known && isAddedOnTheWay(name):
 		case !known:
 			return fmt.Errorf("unknown parameter %.64q; this request takes %s", name, s)
 		case kind != List && len(values[name]) > 1:
@@ -96,6 +97,12 @@ func (s Set) Check(values url.Values) error {
 		}
 	}
 	return nil
+}
+
+// isAddedOnTheWay reports whether a parameter is a link tracker's or a cache buster, and so is not meant for the route.
+func isAddedOnTheWay(name string) bool {
+	return strings.HasPrefix(name, "utm_") ||
+		slices.Contains([]string{"_", "_ga", "_gl", "_hsenc", "_hsmi", "fbclid", "gclid", "mc_cid", "mc_eid", "mkt_tok", "msclkid"}, name)
 }
 
 // Select returns the values whose parameters are in the set.
