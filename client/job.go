@@ -30,7 +30,12 @@ type Handler func(ctx context.Context, job Job) error
 // Postpone returns an error that runs the job again after delay (at most 7 days). It is for a job that cannot run yet,
 // for example because of a rate limit. That is no failure, so it uses no attempt, and can be repeated without limit.
 // A broker of release 0.9.0 or older can only treat it like [RetryAfter], which the worker reports to OnError.
+//
+// A delay without its unit, such as 30, is reported to OnError, and the job waits for a second.
 func Postpone(delay time.Duration) error {
+	if err := checkDelayUnit("Postpone", delay); err != nil {
+		return &verdict{wire.Postpone, int32(time.Second.Milliseconds()), err}
+	}
 	delay = min(max(delay, time.Millisecond), share.DelayMillisMax*time.Millisecond)
 	// Without any delay the job would come first again, and could keep all others waiting.
 	return &verdict{wire.Postpone, int32((delay + time.Millisecond - 1).Milliseconds()), errPostponed}
@@ -63,8 +68,24 @@ func unlessInterrupted(ctx context.Context, result error) error {
 
 // RetryAfter returns an error that fails the job, and retries it after delay (at most 7 days) instead of the group's
 // back-off. Like any failure, it uses an attempt.
+//
+// A delay without its unit, such as 30, is reported to OnError, and the group's back-off applies.
 func RetryAfter(delay time.Duration, reason error) error {
+	if err := checkDelayUnit("RetryAfter", delay); err != nil {
+		return &verdict{wire.Release, 0, errors.Join(reason, err)}
+	}
 	return &verdict{wire.Release, int32(min(max(delay.Milliseconds(), 1), share.DelayMillisMax)), reason}
+}
+
+var errDelayUnit = errors.New("a time.Duration needs a unit, such as time.Second")
+
+// checkDelayUnit rejects the nanoseconds that a count of seconds or milliseconds becomes. A delay from a clock or a
+// random jitter can be below a millisecond too, but is rarely a round number.
+func checkDelayUnit(function string, delay time.Duration) error {
+	if delay > 0 && delay < time.Microsecond || delay > 0 && delay < time.Millisecond && delay%100 == 0 {
+		return fmt.Errorf("the delay of %s is %v: %w", function, delay, errDelayUnit)
+	}
+	return nil
 }
 
 // Reject returns an error that ends the job without a retry. The first 256 bytes of the handler's error
@@ -106,7 +127,8 @@ func (id recordID) ack(result error) wire.Ack {
 	return ack
 }
 
-// JobError reports that a broker did not confirm the result or the lock of a job, or that its handler panicked.
+// JobError reports that a broker did not confirm the result or the lock of a job, or that its handler panicked or
+// returned a delay without a unit.
 type JobError struct {
 	TopicPartition
 	Offset int64

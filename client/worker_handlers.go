@@ -6,6 +6,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"sync"
@@ -87,6 +88,8 @@ func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 		}
 		if !returned {
 			t.report(fmt.Errorf("%w\n%s", result, debug.Stack()))
+		} else if errors.Is(result, errDelayUnit) {
+			t.report(result)
 		}
 		if counters := &p.worker.client.counters; result == nil {
 			counters.jobsSucceeded.Add(1)

@@ -15,7 +15,7 @@ import (
 
 func TestOnlyFailuresUseAttempts(t *testing.T) {
 	t.Parallel()
-	run(t, quickGroups(), postponementUsesNoAttempt, stopsUseNoAttempts, undecodableJobFails)
+	run(t, quickGroups(), postponementUsesNoAttempt, delaysNeedAUnit, stopsUseNoAttempts, undecodableJobFails)
 }
 
 // attempts runs a worker for some deliveries, and returns each as "offset#attempt".
@@ -51,6 +51,26 @@ func postponementUsesNoAttempt(f *fixture) {
 	postpone := func(context.Context) error { return fmt.Errorf("rate limit: %w", client.Postpone(0)) }
 	f.wantAttempts(f.attempts(12, config, postpone), strings.TrimSpace(strings.Repeat("0#1 ", 12)))
 	f.wantAttempts(f.attempts(2, config, func(context.Context) error { return client.RetryAfter(0, nil) }), "0#1 0#2")
+}
+
+func delaysNeedAUnit(f *fixture) {
+	f.create(1)
+	f.store(0, 0, 1)
+	for _, c := range []struct {
+		result error
+		want   int32
+	}{{client.Postpone(30), 1}, {client.Postpone(123457), 0}, {client.RetryAfter(30_000, nil), 1}} { // 123457 is as from a random jitter
+		var reports atomic.Int32
+		config := client.WorkerConfig{OnError: func(err error) {
+			if strings.Contains(err.Error(), "needs a unit") {
+				reports.Add(1)
+			}
+		}}
+		f.wantAttempts(f.attempts(1, config, func(context.Context) error { return c.result }), "0#1")
+		if reports.Load() != c.want {
+			f.Errorf("%v: %d reports, want %d", c.result, reports.Load(), c.want)
+		}
+	}
 }
 
 // Neither the prefetched jobs nor the one that StopTimeout interrupts have failed.
