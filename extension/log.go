@@ -56,6 +56,9 @@ type Log interface {
 	Committed(ctx context.Context, group, topic string) ([]Position, error)
 }
 
+// NoWait as ReadRequest.Wait returns what is readable now, even at an open transaction. So does any negative wait.
+const NoWait time.Duration = -1
+
 // AnyPartition lets Append choose the partition of each record.
 const AnyPartition int32 = -1
 
@@ -102,6 +105,7 @@ type ReadRequest struct {
 	Offset int64
 	// Wait is how long to wait if there are no records yet. Without it, an empty page means the end of the partition,
 	// so a read that stands at an open transaction waits for it as Offsets does, unless Offset is Latest.
+	// NoWait turns that off too.
 	Wait time.Duration
 	// BytesMax bounds the page, which can always hold one record. The default and maximum is 1 MiB.
 	BytesMax int

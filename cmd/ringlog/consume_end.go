@@ -42,6 +42,8 @@ type endState struct {
 	untilAt time.Time
 	passed  map[topicPartition]bool
 	waits   map[topicPartition]*logend.Wait
+	// queueEnds are the high watermarks at the start of a run with --queue.
+	queueEnds kadm.ListedOffsets
 	// named is the transaction that the run has last reported.
 	named              logend.Blocker
 	checkedAt, namedAt time.Time
@@ -123,7 +125,7 @@ func (c *consumeRun) checkBlocked(ctx context.Context, spans map[topicPartition]
 	ctx, cancel := context.WithTimeout(ctx, c.app.timeout)
 	defer cancel()
 	var blockers []logend.Blocker
-	stables := map[string]map[int32]int64{}
+	stables, now := map[string]map[int32]int64{}, time.Now()
 	for at, s := range spans {
 		if s.stableEnd >= min(s.end, s.logEnd) {
 			continue
@@ -140,19 +142,28 @@ func (c *consumeRun) checkBlocked(ctx context.Context, spans map[topicPartition]
 		if c.waits[at] == nil {
 			c.waits[at] = new(logend.Wait)
 		}
-		blockers = append(blockers, c.waits[at].Observe(logend.Blocker{Topic: at.topic, Partition: at.partition, Offset: s.stableEnd}, time.Now()))
+		blockers = append(blockers, c.waits[at].Observe(logend.Blocker{Topic: at.topic, Partition: at.partition, Offset: s.stableEnd}, now))
 	}
 	if len(blockers) == 0 {
 		return false, nil
 	}
-	oldest := slices.MaxFunc(blockers, func(a, b logend.Blocker) int { return cmp.Compare(a.Blocked, b.Blocked) })
+	oldest := slices.MaxFunc(blockers, func(a, b logend.Blocker) int { // one transaction may block many partitions equally long
+		return cmp.Or(cmp.Compare(a.Blocked, b.Blocked), cmp.Compare(b.Topic, a.Topic), cmp.Compare(b.Partition, a.Partition))
+	})
 	if oldest.Topic == c.named.Topic && oldest.Partition == c.named.Partition && oldest.Offset == c.named.Offset {
 		oldest.ID, oldest.Timeout, oldest.Unexplained = c.named.ID, c.named.Timeout, c.named.Unexplained
 	}
-	if time.Since(c.namedAt) >= progressLineInterval {
+	if time.Since(c.namedAt) >= progressLineInterval || oldest.Err() != nil {
+		wasUnexplained := oldest.Unexplained
+		if wasUnexplained {
+			oldest.Timeout = 0
+		}
 		c.ends.identify(ctx, &oldest)
-		if oldest.Unexplained {
-			oldest.Timeout = c.app.timeout
+		switch { // a transaction that is just ending is unexplained too, so the earlier wait does not count
+		case oldest.Unexplained && wasUnexplained:
+			oldest.Timeout = c.named.Timeout
+		case oldest.Unexplained:
+			oldest.Timeout = oldest.Blocked.Round(time.Second) + c.app.timeout
 		}
 		c.named, c.namedAt = oldest, time.Now()
 		fmt.Fprintf(c.app.errorOutput, "waiting for %v: %v of up to %v\n", oldest, oldest.Blocked.Round(time.Second), oldest.Patience())

@@ -33,3 +33,55 @@ func TestConsumeFailsAtATransactionThatOutlastsItsTimeout(t *testing.T) {
 		}
 	}
 }
+
+// scriptedEnds has a transaction at offset 7 of every partition.
+type scriptedEnds struct {
+	endSource
+	describe func(*logend.Blocker)
+}
+
+func (scriptedEnds) stable(context.Context, string) map[int32]int64 {
+	return map[int32]int64{0: 7, 1: 7}
+}
+
+func (e scriptedEnds) identify(_ context.Context, b *logend.Blocker) { e.describe(b) }
+
+// blockedRun has waited for some time in two partitions.
+func blockedRun(waited time.Duration, describe func(*logend.Blocker)) *consumeRun {
+	c := &consumeRun{spans: map[topicPartition]*span{}}
+	c.app, c.isolation = &application{timeout: time.Minute}, readCommitted
+	c.app.errorOutput, c.ends, c.waits = io.Discard, scriptedEnds{describe: describe}, map[topicPartition]*logend.Wait{}
+	since := time.Now().Add(-waited)
+	for partition := range int32(2) {
+		at := topicPartition{"orders", partition}
+		c.spans[at], c.waits[at] = &span{next: 7, end: 20, logEnd: 20}, new(logend.Wait)
+		c.waits[at].Observe(logend.Blocker{Offset: 7}, since)
+	}
+	return c
+}
+
+func TestConsumeWaitsForAHealthyTransaction(t *testing.T) {
+	for name, describe := range map[string]func(*logend.Blocker){
+		"with Flink's timeout of an hour":          func(b *logend.Blocker) { b.ID, b.Timeout = "sink", time.Hour },
+		"whose marker is not yet on every replica": func(b *logend.Blocker) { b.Unexplained = true },
+	} {
+		c := blockedRun(20*time.Minute, describe)
+		for range 100 {
+			if blocked, err := c.checkBlocked(t.Context(), c.spans); !blocked || err != nil {
+				t.Errorf("%s: blocked %v, %v", name, blocked, err)
+				break
+			}
+		}
+	}
+}
+
+func TestConsumeFailsIfABlockerStaysUnexplained(t *testing.T) {
+	c := blockedRun(0, func(b *logend.Blocker) { b.Unexplained = true })
+	if _, err := c.checkBlocked(t.Context(), c.spans); err != nil {
+		t.Fatal(err)
+	}
+	c.waits, c.namedAt = blockedRun(2*time.Minute, nil).waits, time.Time{}
+	if _, err := c.checkBlocked(t.Context(), c.spans); err == nil {
+		t.Error("consume still waits after --timeout")
+	}
+}

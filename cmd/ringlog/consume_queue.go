@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/clusterstatus"
-	"ringlog/admin/queueadmin"
 	"ringlog/client"
 	"ringlog/group/share"
 	"ringlog/internal/base/seek"
@@ -173,6 +172,7 @@ func (c *consumeRun) checkQueue(ctx context.Context, topics []string) (known kad
 			return notAQueue(c.queue)
 		}
 		c.warnOfSettings(ctx, client, topics)
+		c.fixQueueEnds(ctx, admin, topics)
 		return nil
 	})
 	return known, err
@@ -258,26 +258,6 @@ func (c *consumeRun) work(ctx context.Context, jobs []*kgo.Record, attempt int, 
 		verdicts[delivered] = verdict{kind: share.Release, reason: "the reader of ringlog consume exited in the middle of the job"}
 	}
 	return verdicts, err
-}
-
-// drained reports whether --until end is reached. With any end, it fails if the cluster is unreachable.
-func (c *consumeRun) drained(ctx context.Context, known kadm.TopicDetails) (bool, error) {
-	if !c.hasEnd {
-		return false, nil
-	}
-	q, err := queueadmin.DescribeBacklog(ctx, c.client, c.queue)
-	if errors.Is(err, kerr.GroupIDNotFound) { // still joining
-		return false, nil
-	}
-	if err != nil || c.until == "" {
-		return false, err
-	}
-	for name, topic := range known {
-		if !q.Drained(name, len(topic.Partitions)) {
-			return false, nil
-		}
-	}
-	return true, nil
 }
 
 func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {

@@ -327,6 +327,35 @@ func TestALaterTransactionDoesNotMoveTheEnd(t *testing.T) {
 	}
 }
 
+func TestAQueueEndsAtALaterTransaction(t *testing.T) {
+	t.Parallel()
+	s := newEndsSite(t, 1)
+	first := s.begin("first")
+	s.write(s.producer(), 1, 20)
+	output := s.startUntil("consume orders --queue mailer --until end", `waiting for open transaction "first"`)
+	s.begin("second")
+	s.check(first.EndTransaction(t.Context(), kgo.TryCommit))
+	text, err := output()
+	wantOrders(t, "the queue", text, err, 1, 20)
+}
+
+func TestPollersDoNotWaitForATransaction(t *testing.T) {
+	t.Parallel()
+	s := newEndsSite(t, 1)
+	s.check(s.begin("first").EndTransaction(t.Context(), kgo.TryCommit))
+	s.do("consume orders --until 2") // waits for the marker
+	s.begin("second")
+	poller := http.Client{Timeout: patience}
+	for path, want := range map[string]int{"?offset=1&max_wait_ms=0": http.StatusOK, "/1": http.StatusNotFound} {
+		response, err := poller.Get(fmt.Sprint("http://", s.Server(1).FrontendAddr("HTTP"), recordsPath, path))
+		s.check(err)
+		response.Body.Close()
+		if response.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", path, response.StatusCode, want)
+		}
+	}
+}
+
 func TestUntilWaitsForItsTime(t *testing.T) {
 	t.Parallel()
 	s := newEndsSite(t, 1)

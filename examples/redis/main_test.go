@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/extension"
 	"ringlog/server"
@@ -107,4 +110,23 @@ func TestMalformedCommandGetsAnErrorAfterEarlierReplies(t *testing.T) {
 			t.Errorf("%.40q: %q follows the error", command, rest)
 		}
 	}
+}
+
+// The reader stands at the marker of one transaction, and the next one is open.
+func TestReadDoesNotWaitForATransaction(t *testing.T) {
+	broker := start(t, map[string]string{"transaction.state.log.num.partitions": "1"})
+	c := dial(t, broker)
+	c.expect("XADD s * f a\n", "$3 1-0 ")
+	producer, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr().String()), kgo.TransactionalID("sink"), kgo.TransactionTimeout(10*time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	begin := func() error {
+		return cmp.Or(producer.BeginTransaction(), producer.ProduceSync(t.Context(), &kgo.Record{Topic: "s"}).FirstErr())
+	}
+	if err := cmp.Or(begin(), producer.EndTransaction(t.Context(), kgo.TryCommit), begin()); err != nil {
+		t.Fatal(err)
+	}
+	c.expect("XREAD STREAMS s 2\n", "*-1 ")
 }

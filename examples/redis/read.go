@@ -91,7 +91,7 @@ type span struct {
 // scan writes the entries to out, unless it is nil, and returns how many exist.
 func (s span) scan(ctx context.Context, session extension.Session, out *bufio.Writer) (found int, err error) {
 	for s.from < s.to && found < s.count && err == nil {
-		request := extension.ReadRequest{Topic: s.stream, Offset: s.from, RecordsMax: int(min(int64(s.count-found), s.to-s.from))}
+		request := extension.ReadRequest{Topic: s.stream, Offset: s.from, Wait: extension.NoWait, RecordsMax: int(min(int64(s.count-found), s.to-s.from))}
 		err = session.Read(ctx, request, func(page extension.Page) error {
 			if page.Next == s.from {
 				return errors.New("the stream ends earlier than it did: try again")

@@ -59,7 +59,7 @@ type fetchResult struct {
 
 // Read implements extension.Log.
 func (s *session) Read(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
-	if request.Wait > 0 || request.Uncommitted || request.Offset == extension.Latest {
+	if request.Wait != 0 || request.Uncommitted || request.Offset == extension.Latest {
 		return s.readAndUse(ctx, request, s.poll, use)
 	}
 	// A reader that does not wait takes an empty page for the end, so it gets none before the end.

@@ -62,6 +62,9 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 		}
 	}
 	r.Wait = time.Duration(optional("max_wait_ms", 0, waitMillisMax, 0)) * time.Millisecond
+	if r.Wait == 0 && x.query.Has("max_wait_ms") {
+		r.Wait = extension.NoWait
+	}
 	r.BytesMax, r.RecordsMax = int(optional("max_bytes", 1, math.MaxInt32, 0)), int(optional("max_records", 1, math.MaxInt32, 0))
 	r.Uncommitted, r.binary = chosen("isolation", "read_committed", "read_uncommitted"), chosen("encoding", "text", "base64")
 	return r, err
@@ -103,19 +106,34 @@ func (x *exchange) rawValue() error {
 		return err
 	}
 	r.BytesMax = 1
-	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
-		if len(page.Records) == 0 || page.Records[0].Offset != r.Offset {
-			return fail(extension.ErrNotFound, "there is no record at offset %d", r.Offset)
-		}
-		value := page.Records[0].Value
-		if value == nil {
-			x.w.WriteHeader(http.StatusNoContent)
+	// Only a record that an open transaction holds back is worth a wait. A transaction after the offset is not.
+	heldBack := false
+	r.Wait = extension.NoWait
+	err = x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
+		if heldBack = len(page.Records) == 0 && page.Next <= r.Offset && r.Offset < page.HighWatermark; heldBack {
 			return nil
 		}
-		x.w.Header().Set("Content-Type", rawType)
-		x.w.Header().Set("Content-Length", strconv.Itoa(len(value)))
-		return x.write(value)
+		return x.writeValue(page, r.Offset)
 	})
+	if err != nil || !heldBack {
+		return err
+	}
+	r.Wait = 0
+	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error { return x.writeValue(page, r.Offset) })
+}
+
+func (x *exchange) writeValue(page extension.Page, offset int64) error {
+	if len(page.Records) == 0 || page.Records[0].Offset != offset {
+		return fail(extension.ErrNotFound, "there is no record at offset %d", offset)
+	}
+	value := page.Records[0].Value
+	if value == nil {
+		x.w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	x.w.Header().Set("Content-Type", rawType)
+	x.w.Header().Set("Content-Length", strconv.Itoa(len(value)))
+	return x.write(value)
 }
 
 // tail streams server-sent events whose ids are offsets.
@@ -131,7 +149,7 @@ func (x *exchange) tail() error {
 		}
 		r.Offset = last + 1
 	}
-	r.Wait = time.Millisecond // without a wait, an open transaction would delay the response's header
+	r.Wait = extension.NoWait // an open transaction would delay the response's header
 	for begun := false; ; {
 		err := x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
 			if !begun {

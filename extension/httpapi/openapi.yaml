@@ -63,7 +63,7 @@ paths:
         - $ref: "#/components/parameters/isolation"
         - $ref: "#/components/parameters/encoding"
         - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: earliest}}
-        - {name: max_wait_ms, in: query, description: How long to wait if there are no records, schema: {type: integer, minimum: 0, maximum: 300000, default: 0}}
+        - {name: max_wait_ms, in: query, description: "How long to wait if there are no records. Without it, a request waits only for open transactions.", schema: {type: integer, minimum: 0, maximum: 300000}}
         - {name: max_bytes, in: query, description: "Size of the records, at most 1 MiB. One record may exceed it.", schema: {type: integer, minimum: 1}}
         - {name: max_records, in: query, schema: {type: integer, minimum: 1}}
       responses:
