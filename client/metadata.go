@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -154,7 +155,8 @@ func (m *metadataCache) run(ctx context.Context) {
 // invalidate for holdOff.
 func (m *metadataCache) awaitRefresh(ctx context.Context, holdOff time.Duration) (address string) {
 	var stale signal
-	heldOff, expired := time.After(holdOff), time.After(untilAligned(time.Now(), metadataMaxAge))
+	maxAge := metadataMaxAge + rand.N(4*alignmentStep) // otherwise clients that have refreshed together would stay in step
+	heldOff, expired := time.After(holdOff), time.After(untilAligned(time.Now(), maxAge))
 	for {
 		select {
 		case <-heldOff:
