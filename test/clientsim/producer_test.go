@@ -283,6 +283,8 @@ func producerRole(p *process, name string) role {
 			config := a.producerConfig()
 			if config.Acks = pick(a.dice, client.AcksAll, client.AcksAll, client.AcksAll, client.AcksLeader, client.AcksNone); transactional {
 				config.Acks, config.TransactionalID = client.AcksAll, name
+			} else {
+				config.TransactionTimeout = 0
 			}
 			s := a.newSender(config)
 			if s == nil {
