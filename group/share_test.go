@@ -211,7 +211,7 @@ func TestShareRecordsMatchTheFixture(t *testing.T) {
 	}
 	p, err = share.Restore(s.Snapshot)
 	wantError(t, "restore", err, nil)
-	if got := p.Status(r.now, 110); got != (share.Status{Start: 100, Waiting: 4, BackedOff: 2, DeadPending: 2, Dead: 2}) || p.Letters(9)[1].Reason != "bad" {
+	if got := p.Status(r.now, 110); got != (share.Status{Start: 100, Waiting: 4, BackedOff: 2, DeadPending: 2, Dead: 2, DeadUnlisted: 2}) || p.Letters(9)[1].Reason != "bad" {
 		t.Fatalf("restored %+v with letters %+v", got, p.Letters(9))
 	}
 }
