@@ -60,6 +60,13 @@ type PartitionStatus struct {
 	DeadLetterWarning string `json:"-"`
 }
 
+// statusResponse is a leader's description of a share-partition.
+type statusResponse struct {
+	PartitionStatus
+	// CountsUnlisted is not set by release 0.9.0, which does not know DeadUnlisted.
+	CountsUnlisted bool
+}
+
 type shareStatesResponse struct {
 	group.ShareStates
 	NoGroup bool
@@ -121,14 +128,14 @@ func (s *Service) describeStates(ctx context.Context, groupID string, states []g
 			byLeader[leader] = append(byLeader[leader], entry)
 		}
 	}
-	rows, errs := rpc.Each(slices.Collect(maps.Keys(byLeader)), func(leader int32) ([]PartitionStatus, error) {
+	rows, errs := rpc.Each(slices.Collect(maps.Keys(byLeader)), func(leader int32) ([]statusResponse, error) {
 		return s.calls.shareStatus.Call(ctx, leader, shareStoreRequest{[]byte(groupID), byLeader[leader]})
 	})
 	for leader, led := range byLeader {
 		for i, entry := range led {
 			var row PartitionStatus
 			if i < len(rows[leader]) {
-				row = rows[leader][i]
+				row = s.withUnlisted(ctx, groupID, entry, rows[leader][i])
 			} else {
 				row = DescribeStored(entry, errs[leader])
 			}
@@ -141,6 +148,22 @@ func (s *Service) describeStates(ctx context.Context, groupID string, states []g
 		return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 	})
 	return described
+}
+
+// withUnlisted takes DeadUnlisted from the stored state if the leader has not counted it. Without the pages, no job
+// counts as listed.
+func (s *Service) withUnlisted(ctx context.Context, groupID string, entry group.ShareState, response statusResponse) PartitionStatus {
+	row := response.PartitionStatus
+	if response.CountsUnlisted || row.Dead == 0 {
+		return row
+	}
+	row.DeadUnlisted = row.Dead
+	if whole, err := s.withDeadJobs(ctx, groupID, entry); err == nil {
+		if state, err := restoreState(whole); err == nil {
+			row.DeadUnlisted = min(state.Status(0, 0).DeadUnlisted, row.Dead)
+		}
+	}
+	return row
 }
 
 // DescribeStored describes a share-partition whose log cannot be consulted because of err.
@@ -159,13 +182,14 @@ func (p *PartitionStatus) setStored(s share.Status) {
 	p.Dead, p.DeadUnlisted, p.DeadRemoved = s.Dead, s.DeadUnlisted, s.DeadRemoved
 }
 
-func (s *Service) serveShareStatus(ctx context.Context, r shareStoreRequest) ([]PartitionStatus, error) {
-	rows := make([]PartitionStatus, len(r.States))
+func (s *Service) serveShareStatus(ctx context.Context, r shareStoreRequest) ([]statusResponse, error) {
+	rows := make([]statusResponse, len(r.States))
 	for i, entry := range r.States {
-		var err error
-		if rows[i], err = s.shareStatus(ctx, string(r.Group), entry); err != nil {
-			rows[i] = DescribeStored(entry, err)
+		row, err := s.shareStatus(ctx, string(r.Group), entry)
+		if err != nil {
+			row = DescribeStored(entry, err)
 		}
+		rows[i] = statusResponse{row, true}
 	}
 	return rows, nil
 }

@@ -135,7 +135,7 @@ type peerCalls struct {
 	shareStates rpc.Stub[[]byte, shareStatesResponse]
 	shareEpochs rpc.Stub[shareEpochsRequest, []int32]
 	shareExport rpc.Stub[[]group.ShareState, []queuetag.Progress]
-	shareStatus rpc.Stub[shareStoreRequest, []PartitionStatus]
+	shareStatus rpc.Stub[shareStoreRequest, []statusResponse]
 	redrive     rpc.Stub[redriveRequest, redriveResponse]
 	letters     rpc.Stub[lettersRequest, struct{}]
 	trace       rpc.Stub[traceRequest, traceResponse]
