@@ -150,9 +150,8 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	}
 	// After the promotion, a newer epoch could hide that the log has lost records.
 	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks) || !g.waiting.equal(s.id(), waiting)) {
-		g.waiting.replace(c, s.id(), waiting)
 		s.ShareState, s.leaderEpoch, s.firstPartitions = next, mirroredEpoch, beganAsCopy
-		g.storeState(c, s)
+		g.storeWithWaiting(c, s, g.waiting.changesTo(s.id(), waiting))
 	}
 	result.Changed = result.Changed || changed
 	return nil

@@ -85,15 +85,47 @@ func (s *sharePages) countBytes(change int) {
 func (s *sharePages) storeChanges(c call, id sharePartitionID, changes []share.DeadPage) {
 	for _, page := range changes {
 		if !bytes.Equal(s.pages[id][page.ID], page.Data) {
-			s.put(id, page)
-			key := sharePageKey(s.keyType, s.group.group.id, id, page.ID)
-			c.effects.Append(coord.Record{Key: key, Value: encodeDeadPage(page.Data), TimestampMillis: c.nowMillis, WithNext: true})
+			s.storePage(c, id, page, true)
 		}
+	}
+}
+
+func (s *sharePages) storePage(c call, id sharePartitionID, page share.DeadPage, withNext bool) {
+	s.put(id, page)
+	key := sharePageKey(s.keyType, s.group.group.id, id, page.ID)
+	c.effects.Append(coord.Record{Key: key, Value: encodeDeadPage(page.Data), TimestampMillis: c.nowMillis, WithNext: withNext})
+}
+
+// storeWithWaiting stores a state and the changes to its pages of waiting jobs. The removals of obsolete pages come last,
+// because they can exceed a batch, and a load does not depend on them.
+func (g *shareGroup) storeWithWaiting(c call, s shareState, changes []share.WaitingPage) {
+	if len(changes) == 0 {
+		g.storeState(c, s)
+		return
+	}
+	isObsolete, stored := share.ObsoleteWaitingPages(s.Snapshot), g.waiting.pages[s.id()]
+	var needed, obsolete []share.WaitingPage
+	for _, page := range changes {
+		if len(page.Data) == 0 && isObsolete(stored[page.ID]) {
+			obsolete = append(obsolete, page)
+		} else {
+			needed = append(needed, page)
+		}
+	}
+	g.waiting.storeChanges(c, s.id(), needed)
+	g.storeState(c, s)
+	for _, page := range obsolete {
+		g.waiting.storePage(c, s.id(), page, false)
 	}
 }
 
 // replace makes pages the only ones of a share-partition.
 func (s *sharePages) replace(c call, id sharePartitionID, pages []share.DeadPage) {
+	s.storeChanges(c, id, s.changesTo(id, pages))
+}
+
+// changesTo returns the changes that make pages the only ones of a share-partition.
+func (s *sharePages) changesTo(id sharePartitionID, pages []share.DeadPage) []share.DeadPage {
 	kept := map[int64]bool{}
 	for _, page := range pages {
 		kept[page.ID] = true
@@ -104,7 +136,7 @@ func (s *sharePages) replace(c call, id sharePartitionID, pages []share.DeadPage
 			removed = append(removed, share.DeadPage{ID: page.ID})
 		}
 	}
-	s.storeChanges(c, id, append(removed, pages...))
+	return append(removed, pages...)
 }
 
 // equal reports whether pages, in the order of their ids, are those of a share-partition.

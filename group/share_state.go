@@ -238,10 +238,9 @@ func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
 	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
 		stored.inherit(g.machine.image)
 		g.dead.storeChanges(c, s.id(), s.Dead)
-		g.waiting.storeChanges(c, s.id(), s.Waiting)
-		s.Dead, s.Waiting = nil, nil
 		stored.ShareState = s
-		g.storeState(c, stored)
+		stored.Dead, stored.Waiting = nil, nil
+		g.storeWithWaiting(c, stored, s.Waiting)
 	}
 	return true
 }
@@ -358,12 +357,11 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		s, _ := g.stateOf(topic, o.Partition)
 		reset := share.Reset(o.Offset, epoch, s.Marks, g.dead.list(s.id()))
 		g.dead.replace(c, s.id(), reset.DeadPages())
-		g.waiting.replace(c, s.id(), nil)
 		s.Snapshot, _ = reset.Snapshot()
 		s.Sequence = 0
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, reset.Marks()
 		s.firstPartitions, s.inherited = max(s.firstPartitions, 0), nil // no longer a copy
-		g.storeState(c, s)
+		g.storeWithWaiting(c, s, g.waiting.changesTo(s.id(), nil))
 	}
 	return nil
 }

@@ -80,6 +80,63 @@ func TestWaitingJobsEndWithTheirState(t *testing.T) {
 	}
 }
 
+// A crash can keep any number of the batches of a step, so only a few records may need to be in one.
+func TestRemovalOfManyWaitingJobsSurvivesACrash(t *testing.T) {
+	const end = 40_000
+	oddJobs := func(first, end int64) share.Progress {
+		progress := share.Progress{Next: end}
+		for offset := first + 1; offset < end; offset += 2 {
+			progress.Unfinished = append(progress.Unfinished, share.Jobs{First: offset, Last: offset, DueMillis: 5000 + offset})
+		}
+		return progress
+	}
+	type s = successorRig
+	for name, test := range map[string]struct {
+		mirrored bool
+		step     func(s, *share.Partition)
+		want     share.Progress
+	}{
+		"retention":  {step: func(r s, p *share.Partition) { p.Trim(39_000); r.storeWaitingJobs(p) }, want: oddJobs(39_000, end)},
+		"truncation": {step: func(r s, p *share.Partition) { p.Truncate(1000); r.storeWaitingJobs(p) }, want: oddJobs(0, 1000)},
+		"mirror":     {mirrored: true, step: func(r s, _ *share.Partition) { r.copyProgress(oddJobs(39_000, end)) }, want: oddJobs(39_000, end)},
+		"reset": {step: func(r s, _ *share.Partition) {
+			r.leave()
+			r.ask(&AlterShareOffsets{GroupID: "workers", Offsets: []ShareOffset{{Topic: r.id(), Offset: end}}})
+		}},
+	} {
+		r := newSuccessorRig(t, meta.LevelMax)
+		imported, _ := oddJobs(0, end).Partition(-1)
+		imported.ParkImported()
+		snapshot, _ := imported.Snapshot()
+		p, _ := share.Restore(snapshot)
+		p.RestoreWaiting(imported.WaitingPages())
+		if test.mirrored {
+			r.remove()
+			r.mirror()
+			r.leave()
+			r.passFourDays()
+			r.copyProgress(oddJobs(0, end))
+		} else {
+			r.ask(&StoreShare{GroupID: "workers", States: []ShareState{{Topic: r.id(), Token: 77, Snapshot: snapshot, Waiting: p.WaitingPages()}}})
+		}
+		before := len(r.log)
+		test.step(r, p)
+		if _, pages := r.unfinished(r.id()); pages > 8 {
+			t.Errorf("%s: %d pages are left", name, pages)
+		}
+		stateKey := string(shareStateKey("workers", r.id(), 0))
+		needed := 1 + slices.IndexFunc(r.log[before:], func(record coord.Record) bool { return string(record.Key) == stateKey })
+		if needed > 8 || len(r.log)-before < 50 {
+			t.Errorf("%s: %d of %d records must be in one batch", name, needed, len(r.log)-before)
+		}
+		r.log = r.log[:before+needed]
+		r.restart()
+		if jobs, _ := r.unfinished(r.id()); !slices.Equal(jobs, test.want.Unfinished) {
+			t.Errorf("%s: %d unfinished ranges after the crash, want %d", name, len(jobs), len(test.want.Unfinished))
+		}
+	}
+}
+
 func TestMirrorParksWaitingJobsFromItsLevelOn(t *testing.T) {
 	for _, level := range []meta.FeatureLevel{meta.FeatureWaitingJobs.Level() - 1, meta.LevelMax} {
 		r := newSuccessorRig(t, level)

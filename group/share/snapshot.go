@@ -102,11 +102,7 @@ func Restore(snapshot []byte) (*Partition, error) {
 		return nil, fmt.Errorf("%w: its version is neither %d nor %d", ErrSnapshot, snapshotVersion, snapshotVersionWaiting)
 	}
 	r := snapshotReader{rest: snapshot[1:]}
-	p := &Partition{next: r.number(0, math.MaxInt64), epoch: int32(r.number(-1, math.MaxInt32))}
-	p.ledger.unlisted, p.lost = r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
-	if HasWaitingPages(snapshot) {
-		p.waiting.waitingSummary = r.summary(p.next)
-	}
+	p := r.header(HasWaitingPages(snapshot))
 	p.runs = r.runs(p.next)
 	if r.failed {
 		return nil, fmt.Errorf("%w: %d bytes are malformed", ErrSnapshot, len(snapshot))
@@ -129,6 +125,16 @@ func (r *snapshotReader) number(low, high int64) int64 {
 	}
 	r.rest = r.rest[size:]
 	return n
+}
+
+// header reads the fields between the version and the ranges.
+func (r *snapshotReader) header(hasSummary bool) *Partition {
+	p := &Partition{next: r.number(0, math.MaxInt64), epoch: int32(r.number(-1, math.MaxInt32))}
+	p.ledger.unlisted, p.lost = r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
+	if hasSummary {
+		p.waiting.waitingSummary = r.summary(p.next)
+	}
+	return p
 }
 
 // runs reads the remaining bytes as ranges of offsets below next.

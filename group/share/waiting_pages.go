@@ -174,6 +174,8 @@ type waitingJobs struct {
 	sequence uint64
 	changes  pageChanges
 	refused  bool
+	// repaired says that RestoreWaiting has found pages that do not match the snapshot.
+	repaired bool
 }
 
 func (w *waitingJobs) lacksPages() bool { return w.jobs > 0 && len(w.pages) == 0 }
@@ -338,14 +340,41 @@ func (p *Partition) NeedsWaitingPages(nowMillis, start int64) bool {
 	return w.lacksPages() && (w.first < start || w.earliestMillis <= nowMillis && nowMillis < w.latestMillis)
 }
 
+// ObsoleteWaitingPages returns a function that reports whether RestoreWaiting ignores a page with that data after
+// the snapshot. Retention can remove more pages than one batch of the offsets topic holds, so their removal is stored
+// after the snapshot.
+func ObsoleteWaitingPages(snapshot []byte) func(data []byte) bool {
+	if !HasWaitingPages(snapshot) {
+		return new(waitingSummary).excludes
+	}
+	r := snapshotReader{rest: snapshot[1:]}
+	return r.header(true).waiting.excludes
+}
+
+// excludes reports whether a page begins outside the offsets of the summary, and so is not one of its pages.
+func (s *waitingSummary) excludes(data []byte) bool {
+	r := snapshotReader{rest: data}
+	r.number(0, 2*waitingRange-1)
+	first := r.number(0, math.MaxInt64)
+	return !r.failed && (s.jobs == 0 || first < s.first || first > s.last)
+}
+
+// WaitingRepaired reports whether RestoreWaiting has made jobs due that may have been finished.
+func (p *Partition) WaitingRepaired() bool { return p.waiting.repaired }
+
 // RestoreWaiting takes the stored pages, in any order. If they do not match the snapshot, as after a loss of records in
-// the offsets topic, every job that they might have had is due, and WaitingChanges has the repair.
+// the offsets topic, every job that they might have had is due. WaitingChanges has that repair, and the removal of
+// obsolete pages.
 func (p *Partition) RestoreWaiting(stored []WaitingPage) {
 	w := waitingJobs{}
 	intact := true
 	decoded := map[int64][]run{}
 	for _, page := range stored {
 		w.nextID = max(w.nextID, page.ID+1)
+		if p.waiting.excludes(page.Data) {
+			w.changes.note(WaitingPage{ID: page.ID}, p.Touch())
+			continue
+		}
 		r := snapshotReader{rest: page.Data}
 		runs := r.waitingRuns(p.next)
 		if r.failed || len(runs) == 0 || slices.ContainsFunc(runs, p.overlapsRuns) {
@@ -374,7 +403,7 @@ func (p *Partition) RestoreWaiting(stored []WaitingPage) {
 		return
 	}
 	possible := p.possiblyWaiting()
-	p.waiting = waitingJobs{nextID: w.nextID}
+	p.waiting = waitingJobs{nextID: w.nextID, repaired: true}
 	for _, page := range stored {
 		p.waiting.changes.note(WaitingPage{ID: page.ID}, p.Touch())
 	}

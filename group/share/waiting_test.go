@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -334,7 +335,9 @@ func TestLostPageRepeatsJobsAndLosesNone(t *testing.T) {
 	} {
 		r := parkedRig(t, 10_000)
 		damage(r.pages)
-		r.failOver()
+		if r.failOver(); !r.WaitingRepaired() {
+			t.Errorf("%s: the repair is not reported", name)
+		}
 		r.store()
 		if r.failOver(); len(r.WaitingChanges()) > 0 {
 			t.Errorf("%s: the repair was not stored", name)
@@ -348,6 +351,24 @@ func TestLostPageRepeatsJobsAndLosesNone(t *testing.T) {
 		if odd != 5000 {
 			t.Errorf("%s: %d of the waiting jobs ran", name, odd)
 		}
+	}
+}
+
+func TestLoadRemovesObsoletePages(t *testing.T) {
+	r := parkedRig(t, 10_000)
+	before := maps.Clone(r.pages)
+	r.Trim(8000)
+	r.store()
+	want := maps.Clone(r.pages)
+	maps.Copy(before, want)
+	r.pages = before
+	r.failOver()
+	r.expectStatus(0, 1000, 4000)
+	if repaired, dirty := r.WaitingRepaired(), r.Dirty(); repaired || !dirty {
+		t.Errorf("repaired: %t, asks for a store: %t", repaired, dirty)
+	}
+	if r.store(); !reflect.DeepEqual(r.pages, want) {
+		t.Errorf("%d pages are stored, want %d", len(r.pages), len(want))
 	}
 }
 

@@ -146,7 +146,7 @@ func (p *sharePartition) restore() (state *share.Partition, loaded shareLoadResp
 	if state, err = restoreState(group.ShareState{Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead, Waiting: loaded.Waiting}); err != nil {
 		return nil, loaded, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
 	}
-	if len(state.WaitingChanges()) > 0 {
+	if state.WaitingRepaired() {
 		s.Logger.Warn("a share group has lost some of its waiting jobs, so every job in their range of offsets runs again", "group", groupID,
 			"topic", topic.Name, "partition", p.id.Partition)
 	}
