@@ -106,6 +106,9 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	if !m.image.Finalized(meta.FeatureDeadList) {
 		progress.DeadList = nil
 	}
+	if !m.image.Finalized(meta.FeatureWaitingJobs) { // without pages, all jobs are in one record of the offsets topic
+		progress.Unfinished = progress.Unfinished.Bounded()
+	}
 	copied, invalid := progress.Partition(p.Epoch)
 	g, err := m.shareGroupOf(r.GroupID)
 	switch {
@@ -136,7 +139,7 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 		result.Passed += s.passed(stored.Progress(), p.Progress, topic)
 		return nil
 	}
-	changed := err != nil || !stored.Progress().SameJobs(p.Progress)
+	changed := err != nil || !stored.Progress().SameJobs(progress)
 	if m.image.Finalized(meta.FeatureWaitingJobs) {
 		copied.ParkImported()
 	}

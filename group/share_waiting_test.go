@@ -160,6 +160,31 @@ func TestMirrorParksWaitingJobsFromItsLevelOn(t *testing.T) {
 	}
 }
 
+func TestMirrorBelowItsLevelKeepsTheSnapshotSmall(t *testing.T) {
+	r := newSuccessorRig(t, meta.FeatureWaitingJobs.Level()-1)
+	r.remove()
+	r.mirror()
+	r.leave()
+	r.passFourDays()
+	progress := share.Progress{Next: 200_000}
+	for offset := int64(1); offset < progress.Next; offset += 2 {
+		progress.Unfinished = append(progress.Unfinished, share.Jobs{First: offset, Last: offset, Failures: 1, DueMillis: 5000 + offset})
+	}
+	r.copyProgress(progress)
+	if jobs, _ := r.unfinished(r.id()); !slices.Equal(jobs, share.JobList{{First: 1, Last: 199_999}}) {
+		t.Errorf("the snapshot has %d bytes and %d ranges", len(r.shareStates().States[0].Snapshot), len(jobs))
+	}
+	if r.copyProgress(progress).Changed {
+		t.Error("the same progress counts as a change")
+	}
+	r.topics.apply(meta.RaiseLevel{Level: meta.LevelMax})
+	r.see(&ImageChanged{Image: r.topics.image})
+	r.copyProgress(progress)
+	if jobs, _ := r.unfinished(r.id()); !slices.Equal(jobs, progress.Unfinished) {
+		t.Errorf("%d ranges after the upgrade", len(jobs))
+	}
+}
+
 func TestWaitingJobsHaveAShareOfTheGroupsMemory(t *testing.T) {
 	r := newSuccessorRig(t, meta.LevelMax)
 	r.storeWaitingJobs(parkedJobs(t))

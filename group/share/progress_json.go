@@ -18,6 +18,14 @@ type packedJobs struct {
 	Packed []byte `json:"packed,omitempty"`
 }
 
+// Bounded returns a list that fits into a snapshot. For a long one, that is the single range that covers it.
+func (l JobList) Bounded() JobList {
+	if len(l) <= plainRangesMax {
+		return l
+	}
+	return JobList{{First: l[0].First, Last: l[len(l)-1].Last}}
+}
+
 // MarshalJSON implements json.Marshaler.
 func (l JobList) MarshalJSON() ([]byte, error) {
 	if len(l) <= plainRangesMax {
@@ -27,7 +35,7 @@ func (l JobList) MarshalJSON() ([]byte, error) {
 	for _, j := range l {
 		w.run(&run{j.First, j.Last, attributes{count: j.Failures, untilMillis: j.DueMillis}})
 	}
-	return json.Marshal([]packedJobs{{Jobs{First: l[0].First, Last: l[len(l)-1].Last}, w.bytes}})
+	return json.Marshal([]packedJobs{{l.Bounded()[0], w.bytes}})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
