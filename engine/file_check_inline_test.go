@@ -124,6 +124,34 @@ func TestRemoteSegmentIsCheckedOutsideTheShard(t *testing.T) {
 	}, onRemoteDisk)
 }
 
+// The clock stands still, so no periodic check can release an append that its own check has left waiting.
+func TestRemoteDiskAcknowledgesEveryAppendInOrder(t *testing.T) {
+	for durability, config := range appendConfigs {
+		config.SegmentBytes = 64 << 10
+		r := usedRig(t, config, onRemoteDisk)
+		first := r.log.next.offset
+		var appends []*produced
+		for i := range 100 { // they arrive at every stage of a check and of a roll
+			appends = append(appends, r.submit(batchOf(uint64(i), 1, 100+i%4*5000, 1)))
+			for range i % 7 {
+				if err := r.step.Turn(); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		r.settle()
+		for i, p := range appends {
+			if a := p.Appends[0]; p.answered != 1 || a.Err != nil || a.BaseOffset != first+int64(i) {
+				t.Fatalf("%s, append %d: %d responses, offset %d, %v", durability, i, p.answered, a.BaseOffset, a.Err)
+			}
+		}
+		last := r.submit(batchOf(1, 1, 100, 1))
+		if r.close(); last.answered != 1 || last.Appends[0].Err != nil {
+			t.Errorf("%s, at a shutdown: %d responses, %v", durability, last.answered, last.Appends[0].Err)
+		}
+	}
+}
+
 // holds reports whether a file that still has a name contains the data.
 func (r *rig) holds(data []byte) (found bool) {
 	err := filepath.WalkDir(r.root, func(path string, entry fs.DirEntry, err error) error {
