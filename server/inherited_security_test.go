@@ -151,6 +151,22 @@ func TestAddedPortsKeepTheRestrictionsOfEveryKafkaListener(t *testing.T) {
 	}
 }
 
+// Anyone can claim any name with an unsigned token, whatever else its listener requires.
+func TestListenerWithUnsignedTokensIsNotTheModel(t *testing.T) {
+	keystore, truststore := certificateSettings(t, 24*time.Hour)
+	const settings = "listener.name.a.sasl.enabled.mechanisms=OAUTHBEARER listener.name.a.sasl.oauthbearer.allowed.algorithms=none " +
+		"listener.name.b.sasl.enabled.mechanisms=SCRAM-SHA-256"
+	r := withEveryPort(t, keystore+truststore, listenerKind{"SASL_SSL", "required"}, listenerKind{"SASL_SSL", ""}, "", settings)
+	for _, port := range r.clientEndpoints() {
+		if port.guard.AcceptsUnsigned() != (port.name == "A") {
+			t.Errorf("%s accepts unsigned tokens: %t", port.name, port.guard.AcceptsUnsigned())
+		}
+	}
+	if methods := r.newWeb("c", func() bool { return true }).Methods(); methods.Token || !methods.Password {
+		t.Errorf("the console's login: %+v", methods)
+	}
+}
+
 func TestAdminPortNeedsItsProtectionsOnlyWhileItIsExposed(t *testing.T) {
 	keystore, truststore := certificateSettings(t, 24*time.Hour)
 	const remote = "admin-addr=10.0.0.1:9644 admin-allow-remote=true "

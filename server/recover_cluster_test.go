@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -128,6 +129,26 @@ func TestRecoverDryRunChangesNothing(t *testing.T) {
 	want := RecoveredPartition{Topic: "orders", State: meta.SurvivorLogMissing, NeedsUncleanElection: true}
 	if files, _ := os.ReadDir(dir); len(files) != 2 || report.LastTerm != 4 || report.LastIndex != stored.Image.Index || report.Partitions[0] != want {
 		t.Fatalf("%+v, files %v", report, files)
+	}
+}
+
+// No node can listen on port 0, where the survivor's metadata has the other voters.
+func TestRecoverWithSilentVotersNeedsConfirmation(t *testing.T) {
+	dir, declined := survivorDirectory(t), errors.New("declined")
+	for want, options := range map[error]RecoverOptions{ErrSilentVoters: {}, declined: {Confirm: func(RecoverReport) error { return declined }}} {
+		if _, err := RecoverCluster(t.Context(), dir, options); !errors.Is(err, want) {
+			t.Fatalf("got %v, want %v", err, want)
+		}
+	}
+	var named []int32
+	_, err := RecoverCluster(t.Context(), dir, RecoverOptions{Confirm: func(report RecoverReport) error {
+		for _, voter := range report.SilentVoters {
+			named = append(named, voter.NodeID)
+		}
+		return nil
+	}})
+	if err != nil || !slices.Equal(named, []int32{2, 3}) {
+		t.Errorf("after the voters %v were confirmed: %v", named, err)
 	}
 }
 

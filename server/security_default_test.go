@@ -131,3 +131,41 @@ func TestInterruptedJoinIsNotTakenForLostSecurity(t *testing.T) {
 		t.Errorf("the same member in a secured cluster: %v", err)
 	}
 }
+
+// Release 0.8.0 records nothing about a secured member, so at its feature level a missing record proves nothing.
+func TestMemberWithoutARecordIsCheckedAgainstItsUsersAndACLs(t *testing.T) {
+	user := meta.AlterAccess{Credentials: []meta.Credential{{User: "alice", Mechanism: 1, Iterations: 4096}}}
+	acl := meta.AlterAccess{AddACLs: []meta.ACL{
+		{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: "orders"}, Principal: "User:alice", Host: "*", Operation: meta.OpRead},
+	}}
+	secured := meta.RecordNodeSettings{ID: 1, Settings: map[string]string{meta.SecuredSetting: "true"}}
+	open := securityPolicy{byDefault: true, unsecured: true, has: map[string]bool{"clients.sasl": false, clientLogin: false, clientACLs: false}}
+	onlyLogin := securityPolicy{byDefault: true, anyLogin: true, has: map[string]bool{"clients.sasl": true, clientLogin: true, clientACLs: false}}
+	loginRecord := securityRecord{"clients.sasl": {on: true}}
+	for name, c := range map[string]struct {
+		level  meta.FeatureLevel
+		stored []meta.Command
+		record securityRecord
+		policy securityPolicy
+		want   error
+	}{
+		"users at level 5":               {5, []meta.Command{user}, nil, open, cluster.ErrSecurityRemoved},
+		"ACLs at level 5":                {5, []meta.Command{acl}, nil, open, cluster.ErrSecurityRemoved},
+		"neither at level 5":             {5, nil, nil, open, nil},
+		"an open member at level 6":      {6, []meta.Command{user, acl}, nil, open, nil},
+		"a secured member at level 6":    {6, []meta.Command{user, secured}, nil, open, cluster.ErrSecurityRemoved},
+		"a record that cannot list ACLs": {5, []meta.Command{acl, secured}, loginRecord, onlyLogin, cluster.ErrSecurityRemoved},
+		"a record that would list them":  {6, []meta.Command{acl, secured}, loginRecord, onlyLogin, nil},
+	} {
+		image := imageAtLevel(t, c.level, true)
+		for _, command := range append([]meta.Command{meta.StartBroker{ID: 1}}, c.stored...) {
+			var err error
+			image, _, _, err = meta.Apply(image, image.Index+1, command)
+			mustSucceed(t, err)
+		}
+		g := &securityGuard{node: 1, policy: c.policy}
+		if err := g.load(securityCopies{primary: c.record}, image); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

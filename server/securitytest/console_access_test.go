@@ -1,6 +1,8 @@
 package securitytest
 
 import (
+	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -90,4 +92,32 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 			t.Errorf("%s hides the blank, or takes a confirmation from its address: %s", page, text)
 		}
 	}
+}
+
+// A token selects only the node that remembers the form. The change runs with the rights of the user who sends it.
+func TestFormTokenGivesNoRightsAndNoResultOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.addUser("bob")
+	client, address := consoleClient(t, f.tls()), "https://"+f.server.AdminAddr().String()+"/ui/delete-user"
+	_, form := f.console(client, "admin", "GET", address, "user=bob")
+	token := regexp.MustCompile(`name="submission" value="(\d+)-(\d+)"`).FindStringSubmatch(form)
+	if token == nil {
+		t.Fatalf("the form has no token: %s", form)
+	}
+	node, serial := token[1], token[2]
+	expect := func(user, node string, want int) {
+		t.Helper()
+		if status, text := f.console(client, user, "POST", address, "user=bob&confirm=bob&submission="+node+"-"+serial); status != want {
+			t.Fatalf("%s with a token of node %s: got %d, want %d: %s", user, node, status, want, text)
+		}
+	}
+	expect("alice", node, http.StatusForbidden)
+	expect("admin", "99", http.StatusConflict)
+	expect("admin", "-1", http.StatusConflict)
+	expect("admin", node, http.StatusSeeOther)
+	expect("admin", node, http.StatusSeeOther) // the first result again
+	expect("alice", node, http.StatusForbidden)
+	f.grant(rights{meta.ACLCluster: meta.OpAll})
+	expect("alice", node, http.StatusNotFound)
 }

@@ -223,3 +223,22 @@ func TestEndedLoginsAreDisconnectedFromADedicatedController(t *testing.T) {
 	}
 	expectClosed(t, conns)
 }
+
+// Tokens are revoked for one user only, and a deletion is no change of a password.
+func TestPasswordChangeSetsTheCredentialsOfOneUser(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	upsertion := func(user string) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
+		return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: user, Mechanism: 1, Iterations: 4096, Salt: []byte("salt"), SaltedPassword: []byte("new")}
+	}
+	for label, request := range map[string]*kmsg.AlterUserSCRAMCredentialsRequest{
+		"two users":  {Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsertion("alice"), upsertion("bob")}},
+		"a deletion": {Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "alice", Mechanism: 1}}},
+	} {
+		request.UnknownTags.Set(adminwire.PasswordTag, []byte("{}"))
+		if err := kerr.ErrorForCode(must(request.RequestWith(f.ctx, f.admin)).Results[0].ErrorCode); !errors.Is(err, kerr.InvalidRequest) {
+			t.Errorf("%s: %v", label, err)
+		}
+	}
+	responseText(must(f.dial(f.sasl, f.as("alice"))), new(kmsg.MetadataRequest))
+}
