@@ -147,7 +147,7 @@ func (f *fixture) changeByConsole(c change) verdict {
 		partitions = fmt.Sprint("partitions=", c.count)
 	}
 	form := map[changeOp][2]string{
-		opCreate: {"create-topic", partitions}, opGrow: {"alter-topic", partitions}, opConfigure: {"alter-topic", "config=retention.ms=1d"},
+		opCreate: {"create-topic", partitions}, opGrow: {"alter-topic", partitions}, opConfigure: {"alter-topic", "config=retention.ms=1d&accept_deletion=true"},
 		opDelete: {"delete-topic", "confirm=" + c.topic}, opProduce: {"produce", "value=" + c.value()},
 	}[c.op]
 	return f.postToConsole(form[0], "topic="+c.topic+"&"+form[1])

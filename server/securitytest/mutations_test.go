@@ -331,8 +331,9 @@ func (c *changes) testMirror(source *changes) {
 	c.awaitTopic("copied")
 	c.costs(changeRow{change{opProduce, "copied", 0}, 1, rejected, 1}, 0)
 	c.costs(changeRow{change{opGrow, "copied", 3}, 1, rejected, 1}, 0)
+	forms := map[string]string{"alter-topic": "topic=copied&partitions=3", "produce": "topic=copied&value=1"}
 	for page, want := range map[string]int{"alter-topic": http.StatusBadRequest, "produce": http.StatusConflict} {
-		if status, text := c.console(consoleClient(c.fixture, c.tls()), "alice", "POST", "https://"+c.server.AdminAddr().String()+"/v1/console/"+page, "topic=copied&partitions=3"); status != want {
+		if status, text := c.console(consoleClient(c.fixture, c.tls()), "alice", "POST", "https://"+c.server.AdminAddr().String()+"/v1/console/"+page, forms[page]); status != want {
 			c.Errorf("%s on a mirror's copy: %d %s, want %d", page, status, text, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -95,7 +96,13 @@ func (s *Site) rejects(text, verb string, flags ...string) {
 // Copy creates the mirror for all topics and groups of source.
 func (s *Site) Copy(source *Site, flags ...string) {
 	s.Helper()
-	s.Mirror("create", append([]string{"--source", source.Brokers, "--topics", ".*", "--groups", ".*", "--interval", "200ms"}, flags...)...)
+	flags = append([]string{"--source", source.Brokers, "--interval", "200ms"}, flags...)
+	for _, selection := range []string{"--topics", "--groups"} {
+		if !slices.Contains(flags, selection) {
+			flags = append(flags, selection, ".*")
+		}
+	}
+	s.Mirror("create", flags...)
 }
 
 // Await waits until the status of a topic satisfies done.
