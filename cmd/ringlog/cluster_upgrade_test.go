@@ -206,7 +206,7 @@ func TestStandaloneBrokerStaysAtTheFloorUntilFinalization(t *testing.T) {
 	b.expect("cluster upgrade status", exitOK, "Feature level: 4 of 7", "run ringlog cluster upgrade finalize", "ignored-settings 5 on-demand", "key-stores 5 pending")
 	b.expect("cluster status", exitOK, "finalization of level 7 is pending")
 	b.stop()
-	b.start(tier) // without an authorizer, the console needs no login
+	b.start(tier + " ringlog.remove.security=sasl:1") // without an authorizer, the console needs no login
 	b.expectText("the console", b.page("/ui/queues"), "200 OK")
 	b.expectText("the console", b.page("/ui/queue?group=q"), "404 Not Found")
 	b.expectLevel("a restart and reads", 4)

@@ -172,9 +172,14 @@ func (in operator) awaitListedLetters() {
 
 // resumeQueue checks that the queue delivers just its unfinished jobs, with their counts, and then its dead ones.
 func (in operator) resumeQueue(listing string) {
-	lines, due := readBaseline(in.t, listing), in.storedDue()
-	if !slices.Contains(lines, dueNote+due.Format(time.RFC3339Nano)) {
-		in.t.Errorf("the back-off now ends at %v", due)
+	lines := readBaseline(in.t, listing)
+	note := lines[slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, dueNote) })]
+	due, err := time.Parse(time.RFC3339Nano, strings.TrimPrefix(note, dueNote))
+	must(in.t, err)
+	// A store, such as the one that lists earlier dead letters, drops a back-off that has ended.
+	stored := in.storedDue()
+	if dropped := stored.UnixMilli() == 0 && time.Now().After(due); !dropped && !stored.Equal(due) {
+		in.t.Errorf("the back-off ends at %v, and not at %v", stored, due)
 	}
 	want, finished := []string{"released#2", "waiting#1"}, queueCounts{Start: 3, Lag: 1, BackedOff: 1}
 	switch left := time.Until(due); {

@@ -14,7 +14,8 @@ func TestStandaloneBrokerRollsBackUntilItIsFinalized(t *testing.T) {
 
 func testStandaloneRollback(t *testing.T, u upgrade) {
 	before := installAt(t, u.old, "", "--set", small[1])
-	after := installAt(t, u.current, before.DataDirectory, "--set", small[1])
+	// The broker is open although it has users, which needs an approval.
+	after := installAt(t, u.current, before.DataDirectory, "--set", small[1], "--set", "ringlog.remove.security=sasl:1")
 	var written string
 	for i, in := range []installation{before, after, before, after} {
 		in.Restart()

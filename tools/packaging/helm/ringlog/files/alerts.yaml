@@ -570,9 +570,7 @@ groups:
 
       - alert: RinglogQueueHasDeadRecords
         # Retention can remove dead jobs as fast as others die.
-        expr: |
-          delta(ringlog_queue_records{state="dead"}[1h]) > 0
-          or delta(ringlog_queue_records{state="dead"}[1h]) > ignoring (state) group_left () -delta(ringlog_queue_records{state="dead_removed"}[1h])
+        expr: delta(ringlog_queue_records{state="dead"}[1h]) > 0 or delta(ringlog_queue_records{state="dead"}[1h]) > ignoring (state) group_left () -delta(ringlog_queue_records{state="dead_removed"}[1h])
         labels: {severity: ticket}
         annotations:
           summary: "Queue {{ $labels.group }} has given up on records"
