@@ -27,7 +27,8 @@ type DeadJob struct {
 	// Cause is "rejected" or "exhausted". It is "mixed" if the queue had too many dead jobs to list them exactly, and the
 	// job may then have been accepted.
 	Cause string
-	// Reason is the start of the handler's error, if the queue has kept it.
+	// Reason is the start of the handler's error, or says that the worker crashed or the lock expired. The queue drops
+	// the oldest reasons when it has too many.
 	Reason string
 
 	// topicID keeps a re-drive from a later topic of the same name.

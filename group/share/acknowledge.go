@@ -125,12 +125,17 @@ func (p *Partition) apply(r *run, a *Ack) {
 	}
 }
 
-// ReleaseAll releases the locks of a session that has ended, without a back-off.
+// ReleaseAll releases the locks of a session that has ended. A job's first failure has no back-off here, so that
+// another worker continues at once after a crash.
 func (p *Partition) ReleaseAll(holder Holder) {
 	for i := range p.runs {
 		if r := &p.runs[i]; r.state == acquired && r.holder == holder {
 			p.Counts.Released += r.size()
-			p.fail(r, 0, "")
+			var delayMillis int64
+			if r.count > 1 {
+				delayMillis = p.backoffMillis(r.count)
+			}
+			p.fail(r, delayMillis, cmp.Or(r.reason, reasonDisconnected))
 		}
 	}
 	p.compact()

@@ -54,6 +54,22 @@ func (c Cause) String() string {
 	return "exhausted"
 }
 
+// The reasons of the jobs that die without a result from a worker.
+const (
+	reasonDisconnected = "the worker crashed or disconnected while it held the job"
+	reasonLockExpired  = "the job's lock expired before the worker finished it"
+	reasonLimitLowered = "share.delivery.count.limit was lowered to the attempts that the job had used"
+)
+
+// workerReason leaves out the queue's own reasons. Their letters have Kafka's text, on which programs can depend.
+func (r *run) workerReason() string {
+	switch r.reason {
+	case reasonDisconnected, reasonLockExpired, reasonLimitLowered:
+		return ""
+	}
+	return r.reason
+}
+
 // Letter is a record that is to be written to the dead-letter topic.
 type Letter struct {
 	Offset int64
@@ -121,7 +137,7 @@ func (p *Partition) Letters(limit int) (letters []Letter) {
 			continue
 		}
 		for offset := r.first; offset <= r.last && len(letters) < limit; offset++ {
-			letters = append(letters, Letter{Offset: offset, Count: r.count, Cause: r.cause, Reason: r.reason})
+			letters = append(letters, Letter{Offset: offset, Count: r.count, Cause: r.cause, Reason: r.workerReason()})
 		}
 	}
 	return letters

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"math"
 
 	"ringlog/internal/base/planted"
@@ -59,7 +60,7 @@ func (p *Partition) Configure(nowMillis int64, s Settings) {
 		}
 		switch {
 		case r.state == available && r.count >= s.DeliveryLimit:
-			p.archive(r, Exhausted, "")
+			p.archive(r, Exhausted, reasonLimitLowered)
 		case r.state == archiving && !s.DeadLetters:
 			p.finishDead(r)
 		}
@@ -122,7 +123,7 @@ func (p *Partition) Tick(nowMillis int64) {
 			p.wait(r, min(r.untilMillis, nowMillis+DelayMillisMax))
 		case r.state == acquired:
 			p.Counts.Expired += r.size()
-			p.fail(r, p.backoffMillis(r.count), "")
+			p.fail(r, p.backoffMillis(r.count), cmp.Or(r.reason, reasonLockExpired))
 		case r.postponed:
 			p.rounds.ripe = true
 		default:

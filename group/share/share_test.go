@@ -115,7 +115,7 @@ func TestFailingRecordsAreIsolatedAndThenDeadLettered(t *testing.T) {
 	r.expect(Request{Records: 8}, Acquired{0, 0, 1})
 }
 
-func TestBackoffDoublesAndSparesClosedSessions(t *testing.T) {
+func TestBackoffDoubles(t *testing.T) {
 	r := newRig(t, func(s *Settings) { s.BackoffMillis, s.BackoffMaxMillis, s.DeliveryLimit = 100, 300, 20 })
 	r.end, r.batchSize = 1, 1
 	for i, pause := range []int64{100, 200, 300, 300} {
@@ -129,6 +129,7 @@ func TestBackoffDoublesAndSparesClosedSessions(t *testing.T) {
 	}
 	r.expect(Request{Records: 1}, Acquired{0, 0, 5})
 	r.ReleaseAll(1)
+	r.now += 300
 	r.expect(Request{Records: 1}, Acquired{0, 0, 6})
 	r.now -= 1e9 // the clock is set back, and the lock must not last that much longer
 	r.Tick(r.now)
@@ -136,6 +137,57 @@ func TestBackoffDoublesAndSparesClosedSessions(t *testing.T) {
 	r.expect(Request{Records: 1})
 	r.now += 300
 	r.expect(Request{Records: 1}, Acquired{0, 0, 7})
+}
+
+func TestClosedSessionBacksOffFromTheSecondFailure(t *testing.T) {
+	r := newRig(t, func(s *Settings) { s.BackoffMillis = 100 })
+	r.end, r.batchSize = 1, 1
+	r.expect(Request{Records: 1}, Acquired{0, 0, 1})
+	r.ReleaseAll(1)
+	for i, pause := range []int64{200, 400, 800} {
+		r.expect(Request{Records: 1}, Acquired{0, 0, int16(i + 2)})
+		r.ReleaseAll(1)
+		r.now += pause - 1
+		r.expect(Request{Records: 1})
+		r.now++
+	}
+	r.expect(Request{Records: 1}, Acquired{0, 0, 5})
+}
+
+func TestJobThatDiesWithoutAResultHasAReason(t *testing.T) {
+	const kafkaText = "Offset delivery count exceeded the threshold."
+	for _, c := range []struct {
+		end             func(*rig)
+		reason, message string
+	}{
+		{func(r *rig) { r.ReleaseAll(1) }, reasonDisconnected, kafkaText},
+		{func(r *rig) { r.Tick(r.now + 1000) }, reasonLockExpired, kafkaText},
+		{func(r *rig) {
+			r.ack(0, 0, Postpone)
+			settings := r.settings
+			settings.DeliveryLimit = 1
+			r.Configure(r.now, settings)
+		}, reasonLimitLowered, kafkaText},
+		{func(r *rig) {
+			r.Acknowledge(1, []Ack{{Type: Renew, Reason: "announced"}})
+			r.ReleaseAll(1)
+		}, "announced", "announced"},
+	} {
+		r := newRig(t, func(s *Settings) { s.DeliveryLimit = 2 })
+		r.CompleteDeadList()
+		r.end, r.batchSize = 1, 1
+		r.fetch(Request{Records: 1})
+		r.ack(0, 0, Release)
+		r.fetch(Request{Records: 1})
+		c.end(r)
+		keeper{r, map[int64][]byte{}}.failOver()
+		if got := r.ListDead(0, 1).Ranges[0].Reason; got != c.reason {
+			t.Errorf("the reason is %q, want %q", got, c.reason)
+		}
+		if got := r.Letters(1)[0].Message(); got != c.message {
+			t.Errorf("%s: the letter says %q, want %q", c.reason, got, c.message)
+		}
+	}
 }
 
 func TestDelayHoldsBackRecentBatches(t *testing.T) {

@@ -37,8 +37,10 @@ type crewJob struct {
 	script   []step // what is left of it; the last step ends the job
 	failures int
 	// due is when it is available, and zero until it is stored.
-	due    time.Time
-	runner *hand
+	due time.Time
+	// notBefore is the end of a back-off that a crash has certainly caused.
+	notBefore time.Time
+	runner    *hand
 }
 
 // hand is a worker of a crew. What can change is guarded by crew.mu.
@@ -196,13 +198,26 @@ func (c *crew) remove(crash bool) {
 		})
 		h.host.resetAll()
 		for _, job := range c.jobs {
-			if job.runner == h {
-				job.runner, job.due = nil, time.Now()
-			}
+			job.noteCrash(h)
 		}
 	}
 	c.noteRelease(h)
 	h.stop()
+}
+
+// noteCrash expects a job at once if this is its first failure, and otherwise after the default back-off. A job that
+// nobody runs may have been locked by h too. REQUIRES: crew.mu.
+func (job *crewJob) noteCrash(h *hand) {
+	due := time.Now()
+	if job.failures > 0 {
+		due = due.Add(time.Second << job.failures)
+	}
+	switch {
+	case job.runner == h:
+		job.runner, job.due, job.notBefore = nil, due, due
+	case job.runner == nil && job.failures > 0 && job.due.Before(due):
+		job.due = due
+	}
 }
 
 // noteRelease restarts the wait of all handlers, because the jobs that h has prefetched are only now available. REQUIRES: c.mu.
@@ -271,6 +286,8 @@ func (c *crew) begin(h *hand, number, attempt int) (_ *crewJob, _ step, runs boo
 		return nil, step{}, false
 	case attempt <= job.failures || attempt > 1+job.failures+c.crashes:
 		w.failf("attempts", "job %d runs as attempt %d after %d failures and %d crashes", number, attempt, job.failures, c.crashes)
+	case time.Until(job.notBefore) > time.Millisecond:
+		w.failf("early job", "job %d runs %v before the end of its back-off after a crash", number, time.Until(job.notBefore))
 	case time.Until(job.due) > time.Millisecond && c.crashes == 0:
 		w.failf("early job", "job %d runs %v early", number, time.Until(job.due))
 	}
