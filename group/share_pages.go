@@ -90,6 +90,23 @@ func (s *sharePages) storeChanges(c call, id sharePartitionID, changes []share.D
 	}
 }
 
+// inSafeOrder returns new pages first, and removals last. A dead job moves only to a new page or out of one that is
+// removed. If a store exceeds a batch, a crash can thus leave a job in two pages, which a load repairs, but not in none.
+func (s *sharePages) inSafeOrder(id sharePartitionID, changes []share.DeadPage) []share.DeadPage {
+	var added, changed, removed []share.DeadPage
+	for _, page := range changes {
+		switch {
+		case len(page.Data) == 0:
+			removed = append(removed, page)
+		case s.pages[id][page.ID] == nil:
+			added = append(added, page)
+		default:
+			changed = append(changed, page)
+		}
+	}
+	return slices.Concat(added, changed, removed)
+}
+
 func (s *sharePages) storePage(c call, id sharePartitionID, page share.DeadPage, withNext bool) {
 	s.put(id, page)
 	key := sharePageKey(s.keyType, s.group.group.id, id, page.ID)

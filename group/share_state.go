@@ -237,7 +237,7 @@ func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
 	}
 	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
 		stored.inherit(g.machine.image)
-		g.dead.storeChanges(c, s.id(), s.Dead)
+		g.dead.storeChanges(c, s.id(), g.dead.inSafeOrder(s.id(), s.Dead))
 		stored.ShareState = s
 		stored.Dead, stored.Waiting = nil, nil
 		g.storeWithWaiting(c, stored, s.Waiting)

@@ -23,6 +23,9 @@ const (
 	deadReasonBytesMax = 128 << 10
 	// deadBytesMax bounds the held bytes of a share-partition's pages.
 	deadBytesMax = 8 << 20
+	// bulkPagesMax is how many pages re-drives and LimitDead may rewrite for one store. As with unstoredPagesMax, that
+	// keeps the store within one batch of the offsets topic.
+	bulkPagesMax = 64
 )
 
 // DeadRange describes the dead jobs from First to Last.
@@ -31,7 +34,7 @@ type DeadRange struct {
 	Last     int64  `json:"last"`
 	Attempts int16  `json:"attempts"`
 	Cause    string `json:"cause"`
-	// Reason is the worker's, if it gave one and that is still kept.
+	// Reason is the worker's, or the queue's if the worker sent no result. It is empty if it is no longer kept.
 	Reason string `json:"reason,omitempty"`
 	// Accepted is how many offsets of a mixed range are not dead.
 	Accepted int64 `json:"accepted,omitempty"`
@@ -65,6 +68,23 @@ type deadJobs struct {
 	// mixedIn counts the offsets that have joined a Mixed range without being dead, since TakeMixedIn.
 	mixedIn int64
 	changes pageChanges
+	// bulkPages counts towards bulkPagesMax until bulkSequence is committed.
+	bulkPages    int
+	bulkSequence uint64
+}
+
+// takeBulkPage reports whether one more page may be rewritten before the next store. The caller must then call Touch.
+func (p *Partition) takeBulkPage() bool {
+	d := &p.kept
+	if p.committed >= d.bulkSequence {
+		d.bulkPages = 0
+	}
+	if d.bulkPages == bulkPagesMax {
+		return false
+	}
+	d.bulkPages++
+	d.bulkSequence = p.sequence + 1
+	return true
 }
 
 // search returns the index of the first page that ends at or after offset.
@@ -180,10 +200,12 @@ func (p *Partition) keepDead(r *run) {
 }
 
 // LimitDead shrinks the pages to that many held bytes, or to one range each. It drops the oldest reasons first, then
-// packs pages, and then turns them into Mixed ranges.
+// packs pages, and then turns them into Mixed ranges. It does only as much as fits into one store, so call it again
+// after each. A bytesMax of 0 leaves only the share-partition's own limit.
 func (p *Partition) LimitDead(bytesMax int) {
 	d := &p.kept
-	for d.reasonBytes > deadReasonBytesMax || d.reasonBytes > 0 && d.bytes > bytesMax {
+	bytesMax = min(cmp.Or(bytesMax, deadBytesMax), deadBytesMax)
+	for d.reasonBytes > deadReasonBytesMax || d.reasonBytes > 0 && d.bytes > bytesMax && p.takeBulkPage() {
 		i := slices.IndexFunc(d.pages, func(page deadPage) bool { return page.reasonBytes > 0 })
 		runs := d.pages[i].decode()
 		for n := range runs {
@@ -193,11 +215,14 @@ func (p *Partition) LimitDead(bytesMax int) {
 	}
 	for d.bytes > bytesMax {
 		if i := slices.IndexFunc(d.pages, func(page deadPage) bool { return !page.packTried }); i >= 0 && p.ledger.complete {
+			if !p.takeBulkPage() {
+				return
+			}
 			p.rewriteDeadPage(i, d.pages[i].decode(), true)
 			continue
 		}
 		i := d.densestPage()
-		if i < 0 {
+		if i < 0 || !p.takeBulkPage() {
 			return
 		}
 		page := &d.pages[i]

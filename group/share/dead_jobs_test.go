@@ -125,7 +125,10 @@ func TestOldReasonsGiveWayBeforeJobs(t *testing.T) {
 	if len(k.listed()) != jobs || k.kept.reasonBytes > deadReasonBytesMax || ranges[0].Reason != "" || ranges[len(ranges)-1].Reason == "" {
 		t.Errorf("%d jobs with %d bytes of reasons, from %+v to %+v", len(k.listed()), k.kept.reasonBytes, ranges[0], ranges[len(ranges)-1])
 	}
-	if k.LimitDead(1000); len(k.listed()) != jobs || k.kept.bytes > 1000 {
+	for k.LimitDead(1000); k.Dirty(); k.LimitDead(1000) {
+		k.store()
+	}
+	if len(k.listed()) != jobs || k.kept.bytes > 1000 {
 		t.Errorf("%d jobs in %d bytes, although the reasons could have made room", len(k.listed()), k.kept.bytes)
 	}
 	k.store()
@@ -182,6 +185,39 @@ func TestNoDeadJobIsLostAtTheLimit(t *testing.T) {
 	for _, offset := range slices.Concat(sparse, dense) {
 		if k.kept.finder()(offset) == nil {
 			t.Fatalf("job %d is lost", offset)
+		}
+	}
+}
+
+func TestBulkChangesFitIntoOneStore(t *testing.T) {
+	const pages = 400
+	for name, step := range map[string]func(k keeper, rest *[]int64) (done bool){
+		"re-drive": func(k keeper, rest *[]int64) bool {
+			result, _ := k.Redrive(Redrive{Offsets: *rest, Kept: true}, 0, k.end)
+			*rest = (*rest)[result.Revived:]
+			return len(*rest) == 0
+		},
+		"repack": func(k keeper, _ *[]int64) bool {
+			k.LimitDead(pages * 250)
+			return k.kept.bytes <= pages*250
+		},
+	} {
+		k := newKeeper(t)
+		k.CompleteDeadList()
+		var oneOfEach []int64
+		for range pages {
+			oneOfEach = append(oneOfEach, k.scatter(450, 2)[0])
+		}
+		k.store()
+		for stores, done := 0, false; !done; stores++ {
+			step(k, &oneOfEach)
+			done = step(k, &oneOfEach) // a second call gets no more room
+			if written := k.store(); written > bulkPagesMax*deadPageBytesMax || stores > pages {
+				t.Fatalf("%s: store %d has %d bytes", name, stores, written)
+			}
+		}
+		if jobs := k.kept.jobs + k.unfinished; jobs != pages*450 || k.TakeMixedIn() != 0 {
+			t.Errorf("%s: %d jobs are left", name, jobs)
 		}
 	}
 }

@@ -93,7 +93,8 @@ func (r Redriven) Outcome(i int, offset int64) Outcome {
 
 // Redrive makes finished offsets available with a delivery count of 0. The log holds the offsets from start to end,
 // end excluded. It stops at an offset whose dead letter is being written, and when Settings.RecordLocks records are waiting.
-// Locked records have as much room again, so that busy workers cannot keep a re-drive out. A dry run does not stop.
+// Locked records have as much room again, so that busy workers cannot keep a re-drive out. It also stops when the next store
+// has no room for more pages of dead jobs. A dry run does not stop.
 func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, sequence uint64) {
 	p.Trim(start)
 	result.Checked = r.Found != nil && len(r.Checksums) > 0
@@ -112,6 +113,7 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	find := p.kept.finder()
 	var revived, removed []Hole
 	var added int64
+	lastPage := -1
 	for _, offset := range offsets {
 		listed, unfinished := find(offset), p.unfinishedAt(offset)
 		repeated, expired := p.classify(r, offset, listed, start, end)
@@ -119,6 +121,12 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 		revive := !expired && !repeated && (dying || unfinished == nil && offset < p.next)
 		if execute && revive && (dying && !(r.LettersStuck && p.ledger.complete) || !dying && added >= room) {
 			break
+		}
+		if page := p.kept.search(offset); execute && listed != nil && page != lastPage {
+			if !p.takeBulkPage() {
+				break
+			}
+			lastPage = page
 		}
 		result.Handled++
 		switch {

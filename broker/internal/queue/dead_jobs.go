@@ -146,9 +146,7 @@ func (s *Service) serveDeadJobs(ctx context.Context, r deadJobsRequest) (respons
 // limitDeadJobs applies the coordinator's limit, unless that is 0, and reports the effect of any limit.
 // REQUIRES: lock has returned true.
 func (p *sharePartition) limitDeadJobs(bytesMax int) {
-	if bytesMax > 0 {
-		p.state.LimitDead(bytesMax)
-	}
+	p.state.LimitDead(bytesMax)
 	if added := p.state.TakeMixedIn(); added > 0 {
 		p.service.LimitedLogger.Warn("a share group has too many dead jobs to list exactly, so a re-drive will also repeat accepted jobs",
 			"group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "jobs", added, "remedy", "re-drive them sooner, or give the group a dead-letter topic")
