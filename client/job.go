@@ -32,11 +32,15 @@ type Handler func(ctx context.Context, job Job) error
 // A broker of release 0.9.0 or older can only treat it like [RetryAfter], which the worker reports to OnError.
 //
 // A delay without its unit, such as 30, is reported to OnError, and the job waits for a second.
+// A delay above 7 days is reported too, and the job waits for 7 days.
 func Postpone(delay time.Duration) error {
 	if err := checkDelayUnit("Postpone", delay); err != nil {
 		return &verdict{wire.Postpone, int32(time.Second.Milliseconds()), err}
 	}
-	delay = min(max(delay, time.Millisecond), share.DelayMillisMax*time.Millisecond)
+	if err := checkDelayLimit("Postpone", delay); err != nil {
+		return &verdict{wire.Postpone, share.DelayMillisMax, err}
+	}
+	delay = max(delay, time.Millisecond)
 	// Without any delay the job would come first again, and could keep all others waiting.
 	return &verdict{wire.Postpone, int32((delay + time.Millisecond - 1).Milliseconds()), errPostponed}
 }
@@ -70,14 +74,28 @@ func unlessInterrupted(ctx context.Context, result error) error {
 // back-off. Like any failure, it uses an attempt.
 //
 // A delay without its unit, such as 30, is reported to OnError, and the group's back-off applies.
+// A delay above 7 days is reported too, and the job waits for 7 days.
 func RetryAfter(delay time.Duration, reason error) error {
 	if err := checkDelayUnit("RetryAfter", delay); err != nil {
 		return &verdict{wire.Release, 0, errors.Join(reason, err)}
 	}
-	return &verdict{wire.Release, int32(min(max(delay.Milliseconds(), 1), share.DelayMillisMax)), reason}
+	if err := checkDelayLimit("RetryAfter", delay); err != nil {
+		return &verdict{wire.Release, share.DelayMillisMax, errors.Join(reason, err)}
+	}
+	return &verdict{wire.Release, int32(max(delay.Milliseconds(), 1)), reason}
 }
 
-var errDelayUnit = errors.New("a time.Duration needs a unit, such as time.Second")
+var (
+	errDelayUnit    = errors.New("a time.Duration needs a unit, such as time.Second")
+	errDelayTooLong = errors.New("a job can wait at most 7 days, so it is due after that time")
+)
+
+func checkDelayLimit(function string, delay time.Duration) error {
+	if delay > share.DelayMillisMax*time.Millisecond {
+		return fmt.Errorf("the delay of %s is %v: %w", function, delay, errDelayTooLong)
+	}
+	return nil
+}
 
 // checkDelayUnit rejects the nanoseconds that a count of seconds or milliseconds becomes. A delay from a clock or a
 // random jitter can be below a millisecond too, but is rarely a round number.
@@ -128,7 +146,7 @@ func (id recordID) ack(result error) wire.Ack {
 }
 
 // JobError reports that a broker did not confirm the result or the lock of a job, or that its handler panicked or
-// returned a delay without a unit.
+// returned a delay without a unit or above the limit.
 type JobError struct {
 	TopicPartition
 	Offset int64

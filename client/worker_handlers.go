@@ -72,7 +72,7 @@ func (p *handlerPool) serve(slot *atomic.Pointer[task]) {
 	p.running.Done()
 }
 
-// run makes a panic fail only its own job. A crash would cost every locked job an attempt, without a back-off.
+// run makes a panic fail only its own job. A crash would cost every locked job an attempt.
 // It reports whether the goroutine still serves the slot.
 func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 	var result error
@@ -88,7 +88,7 @@ func (p *handlerPool) run(slot *atomic.Pointer[task], t *task) (serves bool) {
 		}
 		if !returned {
 			t.report(fmt.Errorf("%w\n%s", result, debug.Stack()))
-		} else if errors.Is(result, errDelayUnit) {
+		} else if errors.Is(result, errDelayUnit) || errors.Is(result, errDelayTooLong) {
 			t.report(result)
 		}
 		if counters := &p.worker.client.counters; result == nil {

@@ -99,16 +99,19 @@ func (c *Console) alterTopic(r *request) (*outcome, error) {
 	return r.topicOutcome(name, partitions, "topic-config", meta.OpDescribeConfigs), err
 }
 
-// DeletionWarning says which queues write their dead letters to the topic of the form, or is empty.
+// DeletionWarning says which queues have jobs in the topic of the form or write their dead letters to it, or is empty.
 func (r *request) DeletionWarning() string {
 	topic := r.text("topic")
+	if topic == "" || !r.seesTopic(topic) {
+		return ""
+	}
 	var queues []string
 	for _, group := range r.image.GroupsWithConfigs() {
-		if topic != "" && strings.TrimSpace(group.Configs[meta.ShareDeadLetterTopic.Name]) == topic && r.seesGroup(group.Group) && r.seesTopic(topic) {
+		if strings.TrimSpace(group.Configs[meta.ShareDeadLetterTopic.Name]) == topic && r.seesGroup(group.Group) {
 			queues = append(queues, group.Group)
 		}
 	}
-	return queueadmin.LetterTopicWarning(topic, queues)
+	return strings.TrimSpace(r.console.jobsIn(r, topic).Warning(topic) + " " + queueadmin.LetterTopicWarning(topic, queues))
 }
 
 // deleteTopic stops once if the form, in its field warned, says that it has shown the warning of another topic.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/admin/clusterview"
+	"ringlog/admin/queueadmin"
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/meta"
@@ -110,6 +111,40 @@ func (c *Console) queues(r *request) (*rowList[queueRow], error) {
 	err = cmp.Or(calls.Wait(), err)
 	list.Rows = slices.DeleteFunc(list.Rows, func(q queueRow) bool { return q.Group == "" })
 	return list, err
+}
+
+// jobsIn counts a topic's jobs in the queues that the user may describe. It leaves out those that do not respond in time.
+func (c *Console) jobsIn(r *request, topic string) *queueadmin.TopicJobs {
+	ctx, cancel := context.WithTimeout(r.ctx, peerTimeout)
+	defer cancel()
+	listed, _ := c.groupsQuery.All(ctx, []string{group.TypeShare})
+	var ids []string
+	for _, groups := range listed {
+		for _, g := range groups {
+			if r.seesGroup(string(g.ID)) {
+				ids = append(ids, string(g.ID))
+			}
+		}
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	rows := make([]queueRow, len(ids))
+	var calls errgroup.Group
+	calls.SetLimit(queuesAtOnce)
+	for i, id := range ids {
+		calls.Go(func() error {
+			if q, err := c.Broker().DescribeQueue(ctx, id); err == nil {
+				rows[i], _ = newQueueRow(q, func(name string) bool { return name == topic })
+			}
+			return nil
+		})
+	}
+	_ = calls.Wait() // no call returns an error
+	jobs := new(queueadmin.TopicJobs)
+	for _, row := range rows {
+		jobs.Add(row.Group, row.Waiting+row.InFlight+row.BackedOff, row.Dead)
+	}
+	return jobs
 }
 
 type queueDetail struct {

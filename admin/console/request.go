@@ -23,6 +23,7 @@ import (
 // request is one authenticated HTTP request.
 type request struct {
 	*security.Caller
+	console     *Console
 	ctx         context.Context
 	form        url.Values
 	posted      url.Values // the part of form that is not from the address
@@ -50,7 +51,7 @@ func (c *Console) begin(w http.ResponseWriter, raw *http.Request) (r *request, e
 	} else if rejected := cmp.Or(params.CheckBody(raw), parametersOf(raw.Method, raw.URL.Path).Check(raw.Form)); rejected != nil {
 		err = invalid("%v", rejected)
 	}
-	r = &request{Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}
+	r = &request{console: c, Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}
 	r.results.memory, r.posted = c.pageMemory, raw.PostForm
 	return r, func() { cancel(); r.results.release() }, err
 }

@@ -5,51 +5,91 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
 	"ringlog/meta"
 )
 
 const (
-	letterTopicSetting = "errors.deadletterqueue.group.enable"
-	queuesNamedMax     = 5
-	warningTimeout     = 5 * time.Second
+	queuesAtOnce   = 8
+	queuesNamedMax = 5
+	warningTimeout = 5 * time.Second
 )
 
-// WarnOfLetterTopics says, for each of the topics that a queue writes its dead letters to, what its deletion would do.
-// It knows only the queues that the user may describe. It ignores failures and gives up after warningTimeout, so
-// that a broker that is down does not prevent a deletion.
-func WarnOfLetterTopics(ctx context.Context, client *kgo.Client, topics ...string) (warnings []string) {
+// WarnOfDeletion says what the deletion of topics would do to the queues that have jobs in them or write dead letters
+// to them. It knows only the queues that the user may describe. It ignores failures and gives up after warningTimeout,
+// so that a broker that is down does not prevent a deletion.
+func WarnOfDeletion(ctx context.Context, client *kgo.Client, topics ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
-	admin := kadm.NewClient(client)
-	described, err := admin.DescribeTopicConfigs(ctx, topics...) // fails if the user may delete a topic, but not see its settings
-	takesLetters := func(topic kadm.ResourceConfig) bool {
-		enabled := func(c kadm.Config) bool {
-			return c.Key == letterTopicSetting && strings.EqualFold(c.MaybeValue(), "true")
-		}
-		return slices.ContainsFunc(topic.Configs, enabled)
-	}
-	if err == nil && !slices.ContainsFunc(described, takesLetters) {
-		return nil
-	}
-	listed, _ := admin.ListGroupsByType(ctx, []string{GroupType})
-	writers := map[string][]string{}
-	for _, group := range listed.Groups() {
-		if q, err := DescribeBacklog(ctx, client, group); err == nil {
-			writers[q.DeadLetterTopic] = append(writers[q.DeadLetterTopic], group)
-		}
-	}
+	queues := describeBacklogs(ctx, client)
 	for _, topic := range topics {
-		if queues := writers[topic]; len(queues) > 0 {
-			warnings = append(warnings, LetterTopicWarning(topic, queues))
+		var writers []string
+		var jobs TopicJobs
+		for _, q := range queues {
+			if q.DeadLetterTopic == topic {
+				writers = append(writers, q.Group)
+			}
+			for _, p := range q.Partitions {
+				switch {
+				case p.Topic != topic:
+				case p.Counts != nil:
+					jobs.Add(q.Group, p.Waiting+p.InFlight+p.BackedOff, p.Dead)
+				case p.Lag != nil:
+					jobs.Add(q.Group, *p.Lag, 0)
+				}
+			}
 		}
+		warnings = append(warnings, jobs.Warning(topic), LetterTopicWarning(topic, writers))
 	}
-	return warnings
+	return slices.DeleteFunc(warnings, func(warning string) bool { return warning == "" })
+}
+
+// describeBacklogs returns the queues that it can describe, in the order of their names.
+func describeBacklogs(ctx context.Context, client *kgo.Client) []*Queue {
+	listed, _ := kadm.NewClient(client).ListGroupsByType(ctx, []string{GroupType})
+	groups := listed.Groups()
+	queues := make([]*Queue, len(groups))
+	var calls errgroup.Group
+	calls.SetLimit(queuesAtOnce)
+	for i, group := range groups {
+		calls.Go(func() error {
+			queues[i], _ = DescribeBacklog(ctx, client, group)
+			return nil
+		})
+	}
+	_ = calls.Wait() // no call returns an error
+	return slices.DeleteFunc(queues, func(q *Queue) bool { return q == nil })
+}
+
+// TopicJobs sums the jobs that queues have in one topic.
+type TopicJobs struct {
+	queues           []string
+	unfinished, dead int64
+}
+
+// Add counts a queue's jobs in one partition. The calls for one queue must follow each other.
+func (j *TopicJobs) Add(queue string, unfinished, dead int64) {
+	if unfinished+dead == 0 {
+		return
+	}
+	j.unfinished += unfinished
+	j.dead += dead
+	if len(j.queues) == 0 || j.queues[len(j.queues)-1] != queue {
+		j.queues = append(j.queues, queue)
+	}
+}
+
+// Warning is the warning before the deletion of the topic, or "" if it has no jobs.
+func (j *TopicJobs) Warning(topic string) string {
+	if len(j.queues) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s has jobs of %s: %d unfinished and %d dead. They are deleted with the topic.", topic, nameQueues(j.queues), j.unfinished, j.dead)
 }
 
 // LetterTopicWarning is the warning before the deletion of the dead-letter topic of some queues, or "" for none.
@@ -57,6 +97,11 @@ func LetterTopicWarning(topic string, queues []string) string {
 	if len(queues) == 0 {
 		return ""
 	}
+	return fmt.Sprintf("%s is the dead-letter topic of %s. Its letters may be the only copies of jobs that retention has removed. "+
+		"Without it, jobs that die stay unfinished and can hold up their queue, until you create it again or unset %s.", topic, nameQueues(queues), meta.ShareDeadLetterTopic.Name)
+}
+
+func nameQueues(queues []string) string {
 	named := "queue"
 	if len(queues) > 1 {
 		named = "queues"
@@ -69,6 +114,5 @@ func LetterTopicWarning(topic string, queues []string) string {
 	if len(queues) > queuesNamedMax {
 		named += fmt.Sprintf(" and %d more", len(queues)-queuesNamedMax)
 	}
-	return fmt.Sprintf("%s is the dead-letter topic of %s. Its letters may be the only copies of jobs that retention has removed. "+
-		"Without it, jobs that die stay unfinished and can hold up their queue, until you create it again or unset %s.", topic, named, meta.ShareDeadLetterTopic.Name)
+	return named
 }

@@ -180,6 +180,12 @@ func partitionsOf(ctx context.Context, admin *kadm.Client, topic string) ([]int3
 	return detail.Partitions.Numbers(), nil
 }
 
+// isTopicMissing reports whether the cluster says that a topic does not exist.
+func isTopicMissing(ctx context.Context, admin *kadm.Client, topic string) bool {
+	topics, _ := admin.ListTopics(ctx, topic)
+	return isMissing(topics[topic].Err)
+}
+
 // topicFailure says of a missing topic which one may be meant and how to create it; other errors pass.
 func topicFailure(ctx context.Context, admin *kadm.Client, topic string, err error) error {
 	if !isMissing(err) {

@@ -138,7 +138,13 @@ func (t configTarget) refused(alterations []kadm.AlterConfig, err error) error {
 			}
 		}
 	}
-	return fmt.Errorf("%s: %w", t, err)
+	err = fmt.Errorf("%s: %w", t, err)
+	if t.outsideKadm() && errors.Is(err, kerr.InvalidConfig) { // ringlog settings covers only brokers and topics
+		f := explainKafka(err, kerr.InvalidConfig)
+		f.hint = "for names and values: ringlog config list " + t.words() + " --all-configs"
+		return f
+	}
+	return err
 }
 
 // brokerExplains reports whether a setting can take effect without a restart, so that the broker's own error is the better one.
@@ -542,6 +548,7 @@ func (app *application) alterConfigs(ctx context.Context, target configTarget, a
 			return target.refused(alterations, brokerError(response.Err, response.ErrMessage))
 		}
 		fmt.Fprint(app.errorOutput, notice)
+		app.warnOfMissingLetterTopic(ctx, admin, alterations)
 		outcome = configOutcome{Target: target.String(), Outcome: "altered"}
 		if dryRun {
 			outcome.Outcome = "would alter"

@@ -44,6 +44,8 @@ type endState struct {
 	waits   map[topicPartition]*logend.Wait
 	// queueEnds are the high watermarks at the start of a run with --queue.
 	queueEnds kadm.ListedOffsets
+	// warnedOfLetters says that the run has reported dead letters that cannot be written.
+	warnedOfLetters bool
 	// named is the transaction that the run has last reported.
 	named              logend.Blocker
 	checkedAt, namedAt time.Time

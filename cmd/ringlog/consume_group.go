@@ -51,7 +51,7 @@ func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Po
 	starts := c.starts() // before the spans move
 	stored, err := c.commitStarts(ctx, admin)
 	if err != nil {
-		return err
+		return c.explainQueueAsGroup(ctx, admin, err)
 	}
 	if err := c.skipCommitted(ctx); err != nil {
 		return err
@@ -67,6 +67,18 @@ func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Po
 	}
 	defer c.client.CloseAllowingRebalance()
 	return c.printAll(ctx, topics)
+}
+
+// explainQueueAsGroup replaces the error for a queue, which a broker reports as a consumer group that does not exist.
+func (c *consumeRun) explainQueueAsGroup(ctx context.Context, admin *kadm.Client, err error) error {
+	if f, ok := errors.AsType[*failure](err); !ok || f.code != exitNotFound {
+		return err
+	}
+	if listed, _ := admin.ListGroups(ctx); !isQueue(listed[c.group]) {
+		return err
+	}
+	return &failure{exitRefused, fmt.Errorf("group %q is a queue, not a consumer group", c.group),
+		"to work on its jobs, use --queue " + printable(c.group) + "; to read the topic, choose another --group"}
 }
 
 // commitStarts commits the start of each partition without an offset. It reports false if the group has members.

@@ -5,8 +5,10 @@ package main
 // below the ends that it found at its start.
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -40,8 +42,12 @@ func (c *consumeRun) drained(ctx context.Context, known kadm.TopicDetails) (bool
 	if errors.Is(err, kerr.GroupIDNotFound) { // still joining
 		return false, nil
 	}
-	if err != nil || c.until == "" {
+	if err != nil {
 		return false, err
+	}
+	c.checkStuckLetters(ctx, q)
+	if c.until == "" {
+		return false, nil
 	}
 	done, blocked := true, map[topicPartition]*span{}
 	for name, topic := range known {
@@ -66,4 +72,31 @@ func (c *consumeRun) drained(ctx context.Context, known kadm.TopicDetails) (bool
 	}
 	_, err = c.checkBlocked(ctx, blocked)
 	return done, err
+}
+
+// checkStuckLetters warns once if dead letters cannot be written. If their topic does not exist, waiting cannot help, so
+// it takes their jobs out of the lag. The broker still writes those letters once it can.
+func (c *consumeRun) checkStuckLetters(ctx context.Context, q *queueadmin.Queue) {
+	var cause string
+	for _, p := range q.Partitions {
+		cause = cmp.Or(cause, p.DeadLetterError)
+	}
+	if cause == "" {
+		return
+	}
+	missing := isTopicMissing(ctx, kadm.NewClient(c.client), q.DeadLetterTopic)
+	for _, p := range q.Partitions {
+		if missing && p.Counts != nil {
+			*p.Lag = p.Waiting + p.InFlight + p.BackedOff
+		}
+	}
+	if c.warnedOfLetters {
+		return
+	}
+	c.warnedOfLetters = true
+	effect := "they can hold up other jobs"
+	if !missing && c.until != "" {
+		effect = "--until end waits for them"
+	}
+	fmt.Fprintf(c.app.errorOutput, "warning: queue %s: dead letters cannot be written and are being retried, and %s: %s\n", printable(c.queue), effect, escapeControls(cause))
 }

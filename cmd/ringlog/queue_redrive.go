@@ -80,6 +80,7 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		return err
 	}
 	needsLetters = needsLetters || q.Counts != nil && q.DeadUnlisted > 0
+	r.HoldExpired = q.ListsAllDeadJobs && (q.Counts == nil || q.DeadUnlisted == 0) && !r.Again && !r.EarlierTopic && to == ""
 	letters := func() error {
 		if r.DeadLetterTopic == "" {
 			return nil
@@ -94,19 +95,19 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 	kept := func() error { return queueadmin.RedriveKept(ctx, client, r, q, selection) }
 	if selection != nil {
 		err = redriveSelection(r, selection, kept, letters)
-	} else if err = letters(); (err == nil || isUnreadable(err) || !r.Execute) && !(r.Again && q.ListsAllDeadJobs) {
+	} else if err = letters(); (err == nil || isUnreadable(err) || errors.Is(err, redrive.ErrExpired) || !r.Execute) && !(r.Again && q.ListsAllDeadJobs) {
 		err = cmp.Or(kept(), err)
 	}
 	if err == nil || r.Tally != (redrive.Tally{}) || len(r.Ran()) > 0 {
 		if err == nil && selection != nil {
-			err = checkSelection(r, selection)
+			err = checkSelection(ctx, kadm.NewClient(client), r, q, selection)
 		}
 		report := newRedriveReport(r, q, selection)
 		err = cmp.Or(err, app.print(report, func() { app.printRedrive(report, err != nil) }))
 	}
 	switch {
 	case errors.Is(err, redrive.ErrExpired):
-		return &failure{exitNotFound, err, "republish copies with --to TOPIC, or pass over such letters with --skip-expired"}
+		return &failure{exitNotFound, err, expiredHint}
 	case errors.Is(err, redrive.ErrQueueFull):
 		return &failure{exitRefused, err, "start workers and repeat the command; it continues where it stopped"}
 	case errors.Is(err, redrive.ErrPosition):
@@ -114,6 +115,8 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 	}
 	return err
 }
+
+const expiredHint = "republish copies with --to TOPIC, or pass over such letters with --skip-expired"
 
 // isUnreadable reports whether a topic or group is missing or denied.
 func isUnreadable(err error) bool {
@@ -134,16 +137,48 @@ func redriveSelection(r *redrive.Job, selection redrive.Selection, kept, letters
 	return letters()
 }
 
-func checkSelection(r *redrive.Job, selection redrive.Selection) error {
+func checkSelection(ctx context.Context, admin *kadm.Client, r *redrive.Job, q *queueadmin.Queue, selection redrive.Selection) error {
 	err := selection.Check(r.Tally)
 	if err == nil {
 		return nil
 	}
 	hint := "to list the dead jobs: ringlog queue redrive " + printable(r.Group)
+	if unknown := findUnknownSource(ctx, admin, q, r.Results(selection)); unknown != nil {
+		return &failure{exitNotFound, fmt.Errorf("%d re-driven; %w", r.Redriven, unknown), hint}
+	}
 	if r.DeadLetterTopic != "" && !r.Again {
 		hint += "; to repeat a re-drive, add --from start"
 	}
 	return &failure{exitRefused, err, hint}
+}
+
+// findUnknownSource returns an error for the first result that is not dead because the queue has no such job.
+func findUnknownSource(ctx context.Context, admin *kadm.Client, q *queueadmin.Queue, results []redrive.Result) error {
+	ends := map[string]map[int32]kadm.ListedOffset{}
+	for _, job := range results {
+		if job.Outcome != share.OutcomeNotDead {
+			continue
+		}
+		if _, asked := ends[job.Topic]; !asked {
+			if isTopicMissing(ctx, admin, job.Topic) {
+				return fmt.Errorf("there is no topic %q", job.Topic)
+			}
+			listed, err := admin.ListEndOffsets(ctx, job.Topic)
+			if err != nil || listed.Error() != nil {
+				return nil // the general message has to do
+			}
+			ends[job.Topic] = listed[job.Topic]
+		}
+		switch end, exists := ends[job.Topic][job.Partition]; {
+		case !exists:
+			return fmt.Errorf("topic %q has no partition %d", job.Topic, job.Partition)
+		case !slices.ContainsFunc(q.Partitions, func(p queueadmin.Partition) bool { return p.Topic == job.Topic }):
+			return fmt.Errorf("queue %q does not read topic %q", q.Group, job.Topic)
+		case job.Offset >= end.Offset:
+			return fmt.Errorf("%s-%d has no offset %d: its log ends at %d", job.Topic, job.Partition, job.Offset, end.Offset)
+		}
+	}
+	return nil
 }
 
 // redriveReport is the output of queue redrive.
@@ -261,6 +296,13 @@ func (app *application) printRedrive(r redriveReport, failed bool) {
 	}
 	if r.DeadRemoved > 0 {
 		fmt.Fprintf(app.errorOutput, "retention has removed %s since the queue's last reset\n", count(int(r.DeadRemoved), "dead job"))
+	}
+	if err := r.ExpiredError(); err != nil && !r.Execute {
+		effect := "stops reading letters there"
+		if r.HoldExpired {
+			effect = "re-drives the other jobs"
+		}
+		fmt.Fprintf(app.errorOutput, "warning: %v; --execute %s, and exits with %d\n%s\n", err, effect, exitNotFound, expiredHint)
 	}
 	if !r.Execute {
 		fmt.Fprintln(app.errorOutput, "nothing was changed: to re-drive, add --execute")

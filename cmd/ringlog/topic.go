@@ -155,7 +155,8 @@ func newTopicDelete(app *application) *cobra.Command {
 		Use:   "delete TOPIC...",
 		Short: "Delete topics with all their records",
 		Long: `Delete topics and all their records. On a terminal, asks for confirmation if a
-topic has records or gets the dead letters of a queue.`,
+topic has records or gets the dead letters of a queue. Warns of the jobs that
+queues still have in it.`,
 		Example:    "  ringlog topic delete orders",
 		Args:       atLeastOne("TOPIC"),
 		SuggestFor: []string{"rm", "remove", "drop"},
@@ -165,7 +166,7 @@ topic has records or gets the dead letters of a queue.`,
 	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
-			warnings := queueadmin.WarnOfLetterTopics(ctx, client, topics...)
+			warnings := queueadmin.WarnOfDeletion(ctx, client, topics...)
 			for _, warning := range warnings {
 				fmt.Fprintln(app.errorOutput, "warning:", warning)
 			}

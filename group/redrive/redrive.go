@@ -94,6 +94,9 @@ type Job struct {
 	KeepPosition bool `json:"-"`
 	// SkipExpired passes over the letters whose source has expired and that are not republished.
 	SkipExpired bool `json:"-"`
+	// HoldExpired makes Run go on after such a letter, leave the position before it, and return ErrExpired at the end.
+	// The next run reads the later letters again, so the queue must list all dead jobs, and none may be republished.
+	HoldExpired bool `json:"-"`
 	// Patience is how long Run waits without progress.
 	Patience time.Duration `json:"-"`
 	Tally
@@ -105,7 +108,12 @@ type Job struct {
 
 	progress
 	adoption *adoption
+	// expiredErr is for the first letter that fails a run because its source has expired.
+	expiredErr error
 }
+
+// ExpiredError returns the ErrExpired with which a dry run would have ended if it had been executed, or nil.
+func (j *Job) ExpiredError() error { return j.expiredErr }
 
 // Tally counts what happened, or would happen, to dead jobs and the records of a dead-letter topic.
 type Tally struct {
@@ -140,6 +148,7 @@ type run struct {
 // Run fills in the tally. It takes the letters that exist now, so that a record that fails again does not loop.
 func (j *Job) Run(ctx context.Context, cluster Cluster) (err error) {
 	defer func() { j.lettersStopped = err != nil }()
+	j.expiredErr = nil
 	positions, err := cluster.Positions(ctx)
 	if err != nil {
 		return err
@@ -158,6 +167,9 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) (err error) {
 		if err := r.handleRange(ctx, wanted); err != nil {
 			return err
 		}
+	}
+	if j.Execute {
+		return j.expiredErr
 	}
 	return nil
 }
@@ -367,8 +379,16 @@ func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (
 // republish deals with a letter whose source has expired.
 func (r *run) republish(ctx context.Context, l Letter) error {
 	switch {
-	case l.Republish == nil && r.Execute && !r.SkipExpired && r.Selects == nil:
-		return fmt.Errorf("dead letter %d of %s-%d: %w", l.Offset, r.DeadLetterTopic, r.partition, ErrExpired)
+	case l.Republish == nil && !r.SkipExpired && r.Selects == nil:
+		if r.expiredErr == nil {
+			r.expiredErr = fmt.Errorf("dead letter %d of %s-%d: %w", l.Offset, r.DeadLetterTopic, r.partition, ErrExpired)
+		}
+		if r.Execute && !r.HoldExpired {
+			return r.expiredErr
+		}
+		r.Expired++
+		r.held = true
+		return nil
 	case l.Republish == nil:
 		r.Expired++
 		r.held = r.Selects != nil

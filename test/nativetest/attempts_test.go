@@ -15,7 +15,7 @@ import (
 
 func TestOnlyFailuresUseAttempts(t *testing.T) {
 	t.Parallel()
-	run(t, quickGroups(), postponementUsesNoAttempt, delaysNeedAUnit, stopsUseNoAttempts, undecodableJobFails)
+	run(t, quickGroups(), postponementUsesNoAttempt, delaysNeedAUnit, delaysAboveTheLimitAreReported, stopsUseNoAttempts, undecodableJobFails)
 }
 
 // attempts runs a worker for some deliveries, and returns each as "offset#attempt".
@@ -67,6 +67,27 @@ func delaysNeedAUnit(f *fixture) {
 			}
 		}}
 		f.wantAttempts(f.attempts(1, config, func(context.Context) error { return c.result }), "0#1")
+		if reports.Load() != c.want {
+			f.Errorf("%v: %d reports, want %d", c.result, reports.Load(), c.want)
+		}
+	}
+}
+
+func delaysAboveTheLimitAreReported(f *fixture) {
+	const week = 7 * 24 * time.Hour
+	f.create(1)
+	for offset, c := range []struct {
+		result error
+		want   int32
+	}{{client.Postpone(week), 0}, {client.Postpone(4 * week), 1}, {client.RetryAfter(week, nil), 0}, {client.RetryAfter(4*week, nil), 1}} {
+		f.store(0, offset, offset+1)
+		var reports atomic.Int32
+		config := client.WorkerConfig{OnError: func(err error) {
+			if strings.Contains(err.Error(), "at most 7 days") {
+				reports.Add(1)
+			}
+		}}
+		f.wantAttempts(f.attempts(1, config, func(context.Context) error { return c.result }), fmt.Sprint(offset, "#1"))
 		if reports.Load() != c.want {
 			f.Errorf("%v: %d reports, want %d", c.result, reports.Load(), c.want)
 		}

@@ -144,7 +144,9 @@ func (s site) testCommandMistakes(t *testing.T) {
 	q.wantFailure("queue redrive NAME --to dlq.NAME", 2, "the dead-letter topic itself")
 	q.wantFailure("consume NAME --queue NAME --from start", 2, "queue reset")
 	q.wantFailure("consume NAME --queue NAME --group g", 2, "--group")
-	q.wantFailure("config set group NAME share.delivery.count.limit=0", 5, "share.delivery.count.limit")
+	q.wantFailure("config set group NAME share.delivery.count.limit=0", 5, "share.delivery.count.limit", "config list group mistakes --all-configs")
+	q.wantFailure("config set group NAME share.delivery.count.limt=3", 5, "config list group mistakes --all-configs")
+	q.wantFailure("consume NAME --group NAME --count 1", 5, "is a queue", "--queue mistakes")
 	q.wantFailure("config set group NAME --unset share.delivery.count.limt", 4, "did you mean")
 	for _, line := range []string{"queue describe", "queue redrive", "queue reset --to end", "consume NAME --queue"} {
 		q.wantFailure(line+" NAME-classic", 5, "not a queue")

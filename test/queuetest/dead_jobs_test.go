@@ -89,3 +89,56 @@ func (s site) testRedrivePositionHasNoLag(t *testing.T) {
 		}
 	}
 }
+
+func (s site) testMisspelledDeadLetterTopic(t *testing.T) {
+	q := s.newQueue(t, "misspelled", 1)
+	q.produce("a")
+	if _, warnings, _ := q.try("config set group NAME errors.deadletterqueue.topic.name=dlq.NAME"); warnings != "" {
+		t.Errorf("a topic that exists: %s", warnings)
+	}
+	q.wantFailure("config set group NAME errors.deadletterqueue.topic.name=dlq.NAME-typo", 0, "dlq.misspelled-typo does not exist")
+	q.wantFailure(drain+" --ack reject", 0, "dead letters cannot be written", "create dlq.misspelled-typo")
+	q.run("topic create dlq.NAME-typo --partitions 1 --config errors.deadletterqueue.group.enable=true")
+	q.wantLines("consume dlq.NAME-typo --count 1", "a")
+}
+
+func (s site) testDeletionOfATopicWithJobs(t *testing.T) {
+	q := s.newQueue(t, "doomed", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.produce("c", "d", "e")
+	const warning = "3 unfinished and 2 dead"
+	wantText(t, s.getPage(q, "/ui/delete-topic?topic=doomed"), warning)
+	q.wantFailure("topic delete NAME", 0, `doomed has jobs of queue "doomed"`, warning)
+}
+
+func (s site) testRedrivePastExpiredLetters(t *testing.T) {
+	q := s.newQueue(t, "halved", 1)
+	q.produce("a", "b", "c", "d", "e")
+	s.rejectAll(q)
+	q.run("topic trim NAME --to 2 --yes")
+	for line, want := range []struct {
+		flag, message string
+		code          int
+	}{{"", "--execute re-drives the other jobs, and exits with 4", 0}, {"--execute", "no longer in the log", 4}} {
+		output, errorOutput, code := q.try("queue redrive NAME " + want.flag)
+		wantText(t, output, "dlq.halved 3 0 2 0 0")
+		if wantText(t, errorOutput, want.message, "--skip-expired"); code != want.code {
+			t.Errorf("run %d: exit code %d", line, code)
+		}
+	}
+	q.wantLines(drain, "c", "d", "e")
+	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.halved 0 2 0 3 0")
+	q.wantLines(drain, "a", "b")
+}
+
+func (s site) testRedriveOfUnknownSources(t *testing.T) {
+	q := s.newQueue(t, "unknown", 1)
+	q.produce("a")
+	s.rejectAll(q)
+	for source, message := range map[string]string{
+		"NAME-typo:0:0": `there is no topic "unknown-typo"`, "NAME:7:0": "has no partition 7", "NAME:0:1": "has no offset 1", "dlq.NAME:0:0": "does not read topic",
+	} {
+		q.wantFailure("queue redrive NAME --execute --source "+source, 4, message)
+	}
+}

@@ -44,6 +44,8 @@ func TestOneBroker(t *testing.T) {
 		"dead jobs": s.testDeadJobs, "many dead jobs": s.testManyDeadJobs,
 		"aged dead jobs": s.testRetentionOfDeadJobs, "idle dead jobs": s.testRetentionInAnIdleQueue, "deleted letters": s.testDeletedDeadLetterTopic,
 		"partial redrive": s.testPartialRedrive, "position lag": s.testRedrivePositionHasNoLag,
+		"misspelled letters": s.testMisspelledDeadLetterTopic, "deleted jobs": s.testDeletionOfATopicWithJobs,
+		"expired letters": s.testRedrivePastExpiredLetters, "unknown sources": s.testRedriveOfUnknownSources,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -105,7 +107,7 @@ func (s site) testVerdicts(t *testing.T) {
 	stop := work(q, s.dial(q, client.Config{}), client.WorkerConfig{Concurrency: 2}, func(_ context.Context, job client.Job) error {
 		attempts <- fmt.Sprint(string(job.Value), job.Attempt)
 		return map[string]error{
-			"later":   client.RetryAfter(30*24*time.Hour, nil),
+			"later":   client.RetryAfter(7*24*time.Hour, nil),
 			"bad":     fmt.Errorf("parse: %w", client.Reject(errors.New("x"+strings.Repeat("é", 200)))),
 			"failing": errors.New("no database"),
 		}[string(job.Value)]
@@ -164,7 +166,7 @@ func (s site) testLostLock(t *testing.T) {
 	q.await("the second attempt", func(d *queueadmin.Queue) bool { return *d.Lag == 0 && d.Dead == 0 })
 }
 
-// A stopping worker finishes what it has locked, and a busy one locks no more.
+// A stopping worker finishes what it has begun and gives back the rest, and a busy one locks no more.
 func (s site) testStop(t *testing.T) {
 	q := s.newQueue(t, "stop", 1)
 	q.produce("1", "2", "3", "4", "5")
@@ -175,7 +177,7 @@ func (s site) testStop(t *testing.T) {
 		stop()
 		return ctx.Err()
 	}))
-	wantText(t, q.run("queue list"), "stop Empty 0 2 2 0 0 0")
+	wantText(t, q.run("queue list"), "stop Empty 0 4 4 0 0 0")
 
 	ctx, stop = context.WithCancel(t.Context())
 	config.Prefetch, config.StopTimeout = 0, time.Millisecond
@@ -184,7 +186,7 @@ func (s site) testStop(t *testing.T) {
 		<-ctx.Done()
 		return client.RetryAfter(time.Hour, context.Cause(ctx))
 	}))
-	wantText(t, q.run("queue list"), "stop Empty 0 2 1 0 1 0")
+	wantText(t, q.run("queue list"), "stop Empty 0 4 3 0 1 0")
 }
 
 func (s site) testRefusals(t *testing.T) {
