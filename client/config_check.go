@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"time"
 
-	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/units"
 )
 
@@ -21,11 +21,14 @@ func checkTimeout(field string, timeout time.Duration) error {
 
 // checkAddress takes one entry of Config.Brokers. A malformed one would look like an outage.
 func checkAddress(address string) error {
-	_, err := hostport.Parse(address, hostport.NoDefault)
-	if errors.Is(err, hostport.ErrCredentials) {
-		return fmt.Errorf("Config.Brokers: %w", err)
+	if strings.Contains(address, "@") { // it is not repeated, since it may have a password
+		return errors.New("Config.Brokers: an address takes no user or password")
 	}
-	if _, _, malformed := net.SplitHostPort(address); err != nil || malformed != nil || strings.ContainsAny(address, "/ \t\r\n\"'") {
+	_, port, err := net.SplitHostPort(address)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	if err != nil || strings.ContainsAny(address, ",/ \t\r\n\"'") {
 		return fmt.Errorf("Config.Brokers has %.300q, which is not one host:port", address)
 	}
 	return nil

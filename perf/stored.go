@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"ringlog/perf/watchdog"
 )
 
 // ErrNotStored is returned when the logs lack records that were sent without acknowledgements.
@@ -25,9 +27,9 @@ const (
 type RecordCounter func(ctx context.Context) (int64, error)
 
 // CheckStored returns the error of a run that has sent records with acks=none to logs that had before records. Missing
-// records replace runErr, which would only show closed connections.
+// records replace runErr, which would only show closed connections, unless that is a timeout.
 func CheckStored(ctx context.Context, count RecordCounter, before, sent int64, runErr error) error {
-	if ctx.Err() != nil || errors.Is(runErr, ErrNotStored) {
+	if ctx.Err() != nil || errors.Is(runErr, ErrNotStored) || errors.Is(runErr, watchdog.ErrTimeout) {
 		return runErr
 	}
 	for stored, grew := int64(0), time.Now(); ; {

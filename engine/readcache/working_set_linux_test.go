@@ -3,9 +3,11 @@ package readcache
 import (
 	"encoding/binary"
 	"os"
+	"reflect"
 	"testing"
-	"unsafe"
 )
+
+const needsPageFlags = "needs root, and a kernel that shows page frames and keeps the cache resident; runs as root on an idle machine"
 
 // activeShare returns the share of the cache's pages that the kernel has on its active list.
 func (c *testCache) activeShare(t *testing.T) float64 {
@@ -14,7 +16,7 @@ func (c *testCache) activeShare(t *testing.T) float64 {
 	entry := func(path string) func(index uint64) uint64 {
 		file, err := os.Open(path)
 		if err != nil {
-			t.Skipf("page flags need root: %v", err)
+			t.Skip(needsPageFlags)
 		}
 		t.Cleanup(func() { file.Close() })
 		return func(index uint64) uint64 {
@@ -28,9 +30,9 @@ func (c *testCache) activeShare(t *testing.T) float64 {
 	frameOf, flagsOf := entry("/proc/self/pagemap"), entry("/proc/kpageflags")
 	var pages, found, flags uint64
 	for at := 0; at < len(c.memory.bytes); at += os.Getpagesize() {
-		frame := frameOf(uint64(uintptr(unsafe.Pointer(&c.memory.bytes[at]))) / uint64(os.Getpagesize()))
+		frame := frameOf(uint64(reflect.ValueOf(&c.memory.bytes[at]).Pointer()) / uint64(os.Getpagesize()))
 		if frame&present == 0 || frame&frameMask == 0 {
-			t.Skip("the kernel has taken pages, or hides their frames")
+			t.Skip(needsPageFlags)
 		}
 		if own := flagsOf(frame & frameMask); own&tail == 0 {
 			flags = own

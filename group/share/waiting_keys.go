@@ -66,7 +66,7 @@ func startsBefore(offsets []int64, offset int64) bool { return len(offsets) > 0 
 // firstFollowers returns, in ascending order, the followers that no job precedes. active has the keys of the runs that
 // are no followers themselves.
 func (k *parkedKeys) firstFollowers(active map[uint64]struct{}) (offsets []int64) {
-	for key := range k.unled { // the result is sorted
+	for key := range k.unled { // any order gives the same result, which is sorted
 		if _, led := active[key]; !led {
 			offsets = append(offsets, k.followers[key][0])
 		}

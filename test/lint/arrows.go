@@ -108,7 +108,7 @@ var arrows = []arrow{
 	{"test/sim", append([]string{"engine/...", "engine/replica", "group/coord", "group", "cluster/controller", "raftctl/raftnode", "replication"}, leaves...), "the simulation runs only code without goroutines"},
 	{"test/clientsim", append([]string{"client", "admin/drill/history", "frontend/...", "broker", "engine/...", "group"}, leaves...), "it assembles brokers without sockets or a quorum"},
 	{"test/cuttest", []string{"engine", "engine/replica", "record"}, "power is cut under the engine with the replica that it will run, and nothing above"},
-	{"test/nativetest", []string{"client", "server/servertest", "broker/brokertest", "frontend", "frontend/native"}, "it runs the native client against brokers in its own process, on sockets or in simulated time"},
+	{"test/nativetest", []string{"client", "server/servertest", "broker/brokertest", "extension", "frontend", "frontend/native"}, "it runs the native client against brokers in its own process, on sockets or in simulated time"},
 	{"test/releasetest", []string{"engine/store", "client", "record", "raftctl", "admin/...", "admin/drill/...", "broker/mirror", "broker/tier/..."}, "it reaches brokers as the other suites do, and opens released stores with the library"},
 	{"test/...", []string{"client", "record", "raftctl", "admin/...", "admin/drill/...", "broker/mirror", "broker/tier/..."}, "end-to-end suites reach the binary through clients; only stored metadata and remote objects are read directly"},
 	{"extension/httpapi", []string{"extension", "record"}, "the HTTP frontend uses only what an added frontend can use"},

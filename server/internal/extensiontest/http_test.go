@@ -108,8 +108,11 @@ func TestBadHTTPRequestsStoreNothing(t *testing.T) {
 	f.expect(failure(415, "unsupported_media_type"), produce, good, "Content-Type: text/plain")
 	f.expect(failure(415, "unsupported_media_type"), produce, good, ndjson, "Content-Encoding: br")
 	f.expect(failure(405, "method_not_allowed"), "DELETE /v1/topics/t", "")
-	for _, request := range []string{"POST /v1/topics/other/records", "POST /v1/topics/t/partitions/2/records", "GET /v1/topics/t/partitions/2/tail", "GET /v2"} {
+	for _, request := range []string{"POST /v1/topics/other/records", "POST /v1/topics/t/partitions/2/records"} {
 		f.expect(failure(404, "not_found"), request, good, ndjson)
+	}
+	for _, request := range []string{"GET /v1/topics/t/partitions/2/tail", "GET /v2"} {
+		f.expect(failure(404, "not_found"), request, "")
 	}
 	for _, request := range []string{
 		produce + "?key=k", produce + "?partition=1", "POST /v1/topics/a%20b/records", "POST /v1/topics/t/partitions/-1/records",
