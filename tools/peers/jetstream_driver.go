@@ -17,7 +17,7 @@ import (
 
 // jetStreamDriver maps each partition to a file-backed stream. It publishes
 // asynchronously, with as many records in flight as the Kafka drivers have.
-type jetStreamDriver struct{}
+type jetStreamDriver struct{ retention jetstream.RetentionPolicy }
 
 func connectJetStream(job *lab.Job) (jetstream.JetStream, error) {
 	connection, err := nats.Connect(strings.Join(job.Brokers, ","))
@@ -52,9 +52,9 @@ func eachStream(ctx context.Context, job *lab.Job, call func(context.Context, je
 	return nil
 }
 
-func (jetStreamDriver) CreateTopic(ctx context.Context, job lab.Job) error {
+func (d jetStreamDriver) CreateTopic(ctx context.Context, job lab.Job) error {
 	return eachStream(ctx, &job, func(ctx context.Context, client jetstream.JetStream, name string) error {
-		_, err := client.CreateStream(ctx, jetstream.StreamConfig{Name: name, Storage: jetstream.FileStorage, Replicas: job.Replicas, MaxBytes: job.PartitionRetention()})
+		_, err := client.CreateStream(ctx, jetstream.StreamConfig{Name: name, Storage: jetstream.FileStorage, Retention: d.retention, Replicas: job.Replicas, MaxBytes: job.PartitionRetention()})
 		return err
 	})
 }

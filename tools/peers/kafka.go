@@ -32,6 +32,8 @@ controller.listener.names=CONTROLLER
 controller.quorum.voters=%s
 log.dirs=%s
 offsets.topic.replication.factor=%d
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
 log.initial.task.delay.ms=1000
 log.segment.delete.delay.ms=1000
 ` + retentionCheck + "\n" + promptGroups

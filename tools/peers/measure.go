@@ -41,10 +41,12 @@ type experiment struct {
 	network  *network
 	// javaClient is nil until a run needs it.
 	javaClient *javaClient
+	// queueRates are the jobs per second of the last run, by row and system.
+	queueRates map[[2]string]float64
 }
 
 func newExperiment(o *options, save func(outcome) error) *experiment {
-	return &experiment{options: o, save: save, clusters: map[string]*cluster{}, start: startCluster}
+	return &experiment{options: o, save: save, clusters: map[string]*cluster{}, start: startCluster, queueRates: map[[2]string]float64{}}
 }
 
 func (o *options) measure(ctx context.Context, rows []row, save func(outcome) error) (err error) {
@@ -251,6 +253,8 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 		return e.runJava(ctx, s, c, w)
 	case r.method == redisBenchmark:
 		return c.runRedisBenchmark(ctx, s, w)
+	case r.method == workQueue:
+		return e.runQueue(ctx, s, w)
 	case r.method == coldRead:
 		return e.readCold(ctx, r, s, w)
 	case r.method == replay:

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -24,7 +23,7 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 			if needsJars := o.javaCheck || r.method == javaProducer || s.isKafka(); needsJars && kafka == nil {
 				kafka = o.installKafka(ctx)
 			}
-			if strings.HasPrefix(s.server, "jetstream") && nats == nil {
+			if s.isJetStream() && nats == nil {
 				nats = o.installNATS(ctx)
 			}
 		}

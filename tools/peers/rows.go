@@ -135,7 +135,8 @@ func (r row) checkSystems() error {
 		case r.onVolume() && !s.speaksKafka() && !s.speaksRedis() && !s.isDevice():
 			return errors.New("only Ringlog, Kafka, Redis and device run on a volume")
 		case r.method.delegated() && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS(),
-			s.speaksRedis() != (r.method == redisBenchmark), s.usesNativeClient() && !r.method.usesWorkload():
+			s.speaksRedis() != (r.method == redisBenchmark), s.usesNativeClient() && !r.method.usesWorkload(),
+			r.method == workQueue && (s.usesTLS() || !s.speaksKafka() && !s.isJetStream()):
 			return fmt.Errorf("%s does not support this row", s.name)
 		}
 	}

@@ -55,6 +55,8 @@ const (
 	compaction
 	// redisBenchmark sends XADD commands with redis-benchmark.
 	redisBenchmark
+	// workQueue times workers that drain a backlog of jobs.
+	workQueue
 )
 
 const (
@@ -72,6 +74,8 @@ const (
 	oneConsumer   = "protocol=kafka consumers=1 record_bytes=100 prefill_bytes=200000000 "
 	smallRecords  = "record_bytes=100 "
 	streamEntries = "record_bytes=100 batch_bytes=100 partitions=1 warm_up=500ms duration=3s "
+	singleJobs    = "record_bytes=100 batch_bytes=200 partitions=4 duration=2s "
+	batchedJobs   = "record_bytes=100 batch_bytes=16384 partitions=4 duration=2s "
 
 	defaults          = "ringlog kafka"
 	pinnedDefaults    = "ringlog-pinned kafka-pinned"
@@ -79,6 +83,7 @@ const (
 	bothGuarantees    = "ringlog kafka-fsync ringlog-written kafka"
 	withoutKafkaFsync = "ringlog ringlog-written kafka"
 	bothBackends      = "ringlog ringlog-portable"
+	queueServers      = "ringlog kafka jetstream"
 	bothRedisServers  = "ringlog-redis redis-fsync"
 )
 
@@ -165,6 +170,14 @@ var sections = []section{
 	{"failover", "Failover", betweenDefaults, []definition{
 		{name: "leader-frozen", title: "Silence (SIGSTOP)", shows: outage, workload: "ping", set: threeCopies, systems: defaults, volume: fastVolume, method: leaderFreeze},
 		{name: "leader-killed", title: "Crash (SIGKILL)", shows: outage, workload: "ping", set: threeCopies, systems: defaults, volume: fastVolume, method: leaderKill},
+	}},
+	{"queue", "Work queues", againstQueues, []definition{
+		{name: "queue-batched-1", title: "1 worker, batches", shows: recordRate, workload: "bulk", set: batchedJobs + "consumers=1 depth=64", systems: queueServers, method: workQueue},
+		{name: "queue-batched-16", title: "16 workers, batches", shows: recordRate, workload: "bulk", set: batchedJobs + "consumers=16 depth=64", systems: queueServers, method: workQueue},
+		{name: "queue-batched-200", title: "200 workers, batches", shows: recordRate, workload: "bulk", set: batchedJobs + "consumers=200 depth=8", systems: queueServers, method: workQueue},
+		{name: "queue-single-1", title: "1 worker, single jobs", shows: recordRate, workload: "bulk", set: singleJobs + "consumers=1 depth=64", systems: queueServers, method: workQueue},
+		{name: "queue-single-16", title: "16 workers, single jobs", shows: recordRate, workload: "bulk", set: singleJobs + "consumers=16 depth=64", systems: queueServers, method: workQueue},
+		{name: "queue-single-200", title: "200 workers, single jobs", shows: recordRate, workload: "bulk", set: singleJobs + "consumers=200 depth=8", systems: queueServers, method: workQueue},
 	}},
 	{"jetstream", "NATS JetStream", againstJetStream, []definition{
 		{name: "bulk-new", title: "64 KiB batches", shows: byteRate, workload: "bulk", set: "duration=3s", systems: "ringlog jetstream"},

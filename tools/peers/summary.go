@@ -12,10 +12,11 @@ import (
 // summaryColumns has the metrics of each column. The last column takes all others, by name.
 var summaryColumns = [][]string{{"MB/s", "k records/s"}, {"p50", "end-to-end p50"}, {"p99", "end-to-end p99"}, {"CPU s/GB"}, nil}
 
-// rivalNames has the first base of each section's main comparison.
+// rivalNames has the bases of each section's main comparison, separated by spaces.
 var rivalNames = map[string]string{
 	"kafka": "Kafka", "kafka-pinned": "Kafka", "kafka-tls": "Kafka", "jetstream": "JetStream", "redis-fsync": "Redis",
-	"ringlog-1shard": "one shard", "ringlog-portable": "portable I/O", "tidwall-wal": "the best of three libraries",
+	"ringlog-1shard": "one shard", "ringlog-portable": "portable I/O", "tidwall-wal raft-wal pebble": "the best of three libraries",
+	"kafka kafka-fsync": "Kafka", "kafka jetstream": "the better of Kafka and JetStream",
 }
 
 // Summary is the opening table.
@@ -27,9 +28,9 @@ func (p *page) Summary() string {
 			continue
 		}
 		main := s.columns[len(s.columns)-1]
-		rival, named := rivalNames[main.bases[0]]
+		rival, named := rivalNames[strings.Join(main.bases, " ")]
 		if !named {
-			p.err = fmt.Errorf("the summary has no name for %s", main.bases[0])
+			p.err = fmt.Errorf("the summary has no name for %s", main.bases)
 		}
 		anchor := strings.ReplaceAll(strings.ToLower(s.heading), " ", "-")
 		lines = append(lines, fmt.Sprintf("|*[%s](#%s), against %s*||||||", s.heading, anchor, rival))

@@ -98,6 +98,8 @@ func (o *options) hasBaseline() bool { return o.baseline.binary != "" || o.basel
 
 func (s system) isKafka() bool { return strings.HasPrefix(s.server, "kafka") }
 
+func (s system) isJetStream() bool { return strings.HasPrefix(s.server, "jetstream") }
+
 // isDevice is true for the system that writes to the disk without a server.
 func (s system) isDevice() bool { return s.server == "device" }
 
@@ -109,7 +111,7 @@ func (s system) usesNativeClient() bool { return s.name == "ringlog-native" }
 func (s system) speaksRedis() bool { return s.server == "redis" || s.server == "ringlog-redis" }
 
 func (s system) speaksKafka() bool {
-	return !s.isDevice() && !s.speaksRedis() && !strings.HasPrefix(s.server, "bare") && !strings.HasPrefix(s.server, "jetstream")
+	return !s.isDevice() && !s.speaksRedis() && !strings.HasPrefix(s.server, "bare") && !s.isJetStream()
 }
 
 // fresh systems get a new server for each run, which is not warmed.

@@ -41,6 +41,10 @@ var (
 	withTLSDefaults  = []column{{"Ringlog, fsync", "ringlog-tls-durable", nil}, {"Kafka, no fsync", "kafka-tls", nil}, {"Ratio", "ringlog-tls-durable", []string{"kafka-tls"}}}
 	againstJetStream = []column{{"Ringlog, fsync", "ringlog", nil}, {"JetStream, no fsync", "jetstream", nil}, {"Ratio", "ringlog", []string{"jetstream"}}}
 	againstPortable  = []column{{"io_uring", "ringlog", nil}, {"Portable", "ringlog-portable", nil}, {"Ratio", "ringlog", []string{"ringlog-portable"}}}
+	againstQueues    = []column{
+		{"Ringlog, fsync", "ringlog", nil}, {"Kafka, no fsync", "kafka", nil}, {"JetStream, no fsync", "jetstream", nil},
+		{"Ratio to the better", "ringlog", []string{"kafka", "jetstream"}},
+	}
 	againstLibraries = []column{
 		{"Store", "store-uring", nil}, {"tidwall/wal", "tidwall-wal", nil}, {"raft-wal", "raft-wal", nil}, {"pebble", "pebble", nil},
 		{"Ratio to the best", "store-uring", []string{"tidwall-wal", "raft-wal", "pebble"}},

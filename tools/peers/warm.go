@@ -27,6 +27,9 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 		c.warmedWith = append(c.warmedWith, kind)
 		return err
 	}
+	if r.method == workQueue { // the code of consumers and bulk producers is not measured
+		return once("queue", func() error { return e.warmQueue(ctx, s, c, w) })
+	}
 	if err := once("small batches", func() error { return e.warmWithSmallBatches(ctx, s, c) }); err != nil {
 		return err
 	}
