@@ -112,7 +112,7 @@ func (c *Console) setBrokerConfig(r *request) (*outcome, error) {
 	if !r.form.Has("value") {
 		return nil, invalid("value is required")
 	}
-	value, err := units.Setting(r.text("name"), r.text("value"))
+	value, err := units.EnteredSetting(r.text("name"), r.text("value"))
 	if err != nil {
 		return nil, invalid("the value: %.300v", err)
 	}

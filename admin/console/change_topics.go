@@ -28,7 +28,7 @@ func (r *request) settings() (changes []meta.ConfigChange, err error) {
 		change := meta.ConfigChange{Name: pair[0], Op: meta.ConfigDelete}
 		if pair[1] != "" {
 			change.Op = meta.ConfigSet
-			if change.Value, err = units.Setting(pair[0], pair[1]); err != nil {
+			if change.Value, err = units.EnteredSetting(pair[0], pair[1]); err != nil {
 				return nil, invalid("%s: %v", pair[0], err)
 			}
 		} else if err := checkTopicSetting(pair[0]); err != nil {

@@ -59,7 +59,7 @@ func alterTopicDeletes(r *request) retention.Change {
 }
 
 func setBrokerConfigDeletes(r *request) retention.Change {
-	value, err := units.Setting(r.text("name"), r.text("value"))
+	value, err := units.EnteredSetting(r.text("name"), r.text("value"))
 	if err != nil {
 		return retention.Change{}
 	}

@@ -139,6 +139,9 @@ func (e *exporter) run(ctx context.Context) error {
 		return &failure{http.StatusTooManyRequests, "too many exports are running on this broker; try again"}
 	}
 	ends, err := e.fixEnds()
+	if err == nil {
+		err = checkFrom(e.query.From, ends, e.selected)
+	}
 	if err != nil {
 		return err
 	}

@@ -46,10 +46,9 @@ func rebalanceGoal(r *request) (goal rebalance.Goal, throttle int64, err error) 
 }
 
 func previewOf(plan *rebalance.Plan) *rebalancePreview {
-	preview, hash := &rebalancePreview{Summary: describeMoves(plan), Throttle: plan.DescribeThrottle()}, sha256.New()
+	preview, hash := &rebalancePreview{Summary: describeMoves(plan), Throttle: plan.DescribeThrottle(), Reduces: len(plan.Reduced()) > 0}, sha256.New()
 	for _, p := range plan.Moves {
 		fmt.Fprintln(hash, p, p.To)
-		preview.Reduces = preview.Reduces || len(p.To) < len(p.From)
 	}
 	preview.Plan = fmt.Sprintf("%.12x", hash.Sum(nil))
 	return preview

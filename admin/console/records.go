@@ -101,6 +101,9 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	list.Columns, list.Searching, list.Command = presenter.terms.Columns, scan.selective(), consumeCommand(r, list, &presenter.terms)
 	narrow(&scan)
 	results, err := c.scan(r, topic, scan)
+	if err == nil && r.text("cursor")+r.text("since") == "" {
+		err = checkFrom(scan.From, results, list.Selected)
+	}
 	if err != nil {
 		return nil, err
 	}

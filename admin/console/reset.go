@@ -71,6 +71,21 @@ func resetRequest(r *request) (request offsetreset.Request, err error) {
 	return request, nil
 }
 
+// checkResetOffset rejects an epoch time that was entered as an offset, and would move the group to the end.
+func checkResetOffset(to *seek.Position, rows []offsetreset.Row) error {
+	if to == nil {
+		return nil
+	}
+	if _, likely := to.LikelyTime(); !likely {
+		return nil
+	}
+	var end int64
+	for _, row := range rows {
+		end = max(end, row.Latest)
+	}
+	return checkOffset(*to, end)
+}
+
 // resetDigest identifies the moves of a plan: from where, and to where.
 func resetDigest(plan *offsetreset.Plan) string {
 	hash := sha256.New()
@@ -92,6 +107,9 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 	}
 	plan, members, err := c.planReset(r, request)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkResetOffset(request.To, plan.Rows); err != nil {
 		return nil, err
 	}
 	passed, err := scannedLogs{c, r}.countPassed(plan.Rows)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"ringlog/broker"
@@ -89,4 +90,32 @@ func (s *scanner) count(ctx context.Context, b *broker.Broker, topic *broker.Top
 		}
 		return page, err
 	}, stable, len(s.Parts))
+}
+
+// checkFrom rejects an offset that lies past the end of every partition, because an empty result would pass for "no
+// records". results may cover only some of the selected partitions, which is enough for an offset that looks like a time.
+func checkFrom(from seek.Position, results []scanResult, selected partitionRange) error {
+	var end int64
+	for i := range results {
+		if results[i].Error != "" {
+			return nil
+		}
+		end = max(end, results[i].end())
+	}
+	if _, likely := from.LikelyTime(); !likely && len(results) <= int(selected.Last-selected.First) {
+		return nil
+	}
+	return checkOffset(from, end)
+}
+
+// checkOffset rejects a position that is an offset after end.
+func checkOffset(p seek.Position, end int64) error {
+	if p.Kind != seek.Offset || p.Number <= end {
+		return nil
+	}
+	remedy := "For an epoch time, enter @" + strconv.FormatInt(p.Number, 10)
+	if at, likely := p.LikelyTime(); likely {
+		remedy += " or " + at
+	}
+	return invalid("the position %d is read as an offset, but the selected partitions end at offset %d or earlier. %s", p.Number, end, remedy)
 }

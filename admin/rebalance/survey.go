@@ -50,6 +50,11 @@ type Plan struct {
 	topics      []string // of the Goal
 }
 
+// Reduced returns the moves that leave a partition with fewer replicas.
+func (plan *Plan) Reduced() []*Partition {
+	return slices.DeleteFunc(slices.Clone(plan.Moves), func(p *Partition) bool { return len(p.To) >= len(p.From) })
+}
+
 // Plan works out the moves that reach goal. It changes nothing. throttle may be UsualThrottle.
 func (c *Cluster) Plan(ctx context.Context, goal Goal, throttle int64) (*Plan, error) {
 	brokers, err := c.brokers(ctx)

@@ -45,7 +45,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		kgo.SeedBrokers(addresses...),
 		kgo.ClientID("ringlog-cli"),
 		kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
-		kgo.DialTimeout(min(app.timeout, dialTimeoutMax)),
+		kgo.Dialer(dialerFor(app.auth.DialTLS(), app.timeout)),
 		kgo.RequestTimeoutOverhead(min(app.timeout, reqtimeout.AttemptMax)),
 		kgo.RetryTimeout(app.timeout),
 		kgo.MetadataMinAge(250 * time.Millisecond), // the default of 5 s would outlast a failover

@@ -69,13 +69,20 @@ func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) 
 // gets only part of a long timeout, which leaves time to try another broker.
 func dialerFor(config *tls.Config, timeout time.Duration) securedial.Dialer {
 	plain := &net.Dialer{Timeout: min(timeout, dialTimeoutMax)}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		socket, err := plain.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return &slowLinkConn{Conn: socket}, nil
+	}
 	if config == nil {
-		return plain.DialContext
+		return dial
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, max(plain.Timeout, timeout/4))
 		defer cancel()
-		socket, err := plain.DialContext(ctx, network, address)
+		socket, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}

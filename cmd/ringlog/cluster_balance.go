@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,7 +24,7 @@ func newClusterBalance(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "balance",
 		Short: "Spread replicas and leaders evenly, or change the replication factor",
-		Long:  `Plan moves that spread each topic's replicas and leaders over the racks and running brokers, and show the bytes to copy and the estimated time. It first waits up to 15 seconds for brokers that are starting or down. Nothing changes without --execute. If the command is interrupted the moves continue; run it again to follow them and to remove the throttle.`,
+		Long:  `Plan moves that spread each topic's replicas and leaders over the racks and running brokers, and show the bytes to copy and the estimated time. It first waits up to 15 seconds for brokers that are starting or down. Nothing changes without --execute. A lower replication factor deletes copies of records, so the command asks for confirmation; scripts must then pass --yes. If the command is interrupted the moves continue; run it again to follow them and to remove the throttle.`,
 		Example: `  ringlog cluster balance
   ringlog cluster balance --execute --throttle 50MiB
   ringlog cluster balance --topic orders --replication-factor 3 --execute`,
@@ -32,6 +34,7 @@ func newClusterBalance(app *application) *cobra.Command {
 	execute := command.Flags().Bool("execute", false, "run the plan and wait for it")
 	command.Flags().IntVarP(&goal.Replicas, "replication-factor", "r", 0, "change the replication factor to this `number`")
 	command.Flags().StringSliceVarP(&goal.Topics, "topic", "t", nil, "move only this `topic`; may be repeated")
+	yes := command.Flags().BoolP("yes", "y", false, "do not ask before the replication factor is lowered")
 	throttle, cancel := moveFlags(command)
 	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, _ []string) error {
 		if command.Flags().Changed("replication-factor") && goal.Replicas < 1 {
@@ -44,6 +47,11 @@ func newClusterBalance(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if goal.Replicas > 0 { // otherwise such moves are already running
+			if err := app.confirmReduction(ctx, plan.Reduced(), goal.Replicas, *execute && !*yes); err != nil {
+				return err
+			}
+		}
 		if !*execute {
 			return app.reportMoves(plan, false, "Dry run: add --execute to apply the plan.")
 		}
@@ -55,6 +63,38 @@ func newClusterBalance(app *application) *cobra.Command {
 		}
 		return app.reportMoves(plan, true, "Done.")
 	})
+}
+
+// confirmReduction says which topics lose replicas, and asks for confirmation if ask is set.
+func (app *application) confirmReduction(ctx context.Context, reduced []*rebalance.Partition, factor int, ask bool) error {
+	if len(reduced) == 0 {
+		return nil
+	}
+	var topics []string
+	var deleted int
+	for _, p := range reduced {
+		topics = append(topics, p.Topic)
+		deleted += len(p.From) - len(p.To)
+	}
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	named := strings.Join(topics[:min(len(topics), movesShown)], ", ")
+	if len(topics) > movesShown {
+		named += " and " + count(len(topics)-movesShown, "other topic")
+	}
+	fmt.Fprintf(app.errorOutput, "This lowers the replication factor of %s to %d, and deletes %s.", named, factor, count(deleted, "replica"))
+	if factor == 1 {
+		fmt.Fprint(app.errorOutput, " The loss of one disk then loses records.")
+	}
+	if !ask {
+		fmt.Fprintln(app.errorOutput)
+		return nil
+	}
+	if !app.interactive { // goOn would suggest --dry-run
+		fmt.Fprintln(app.errorOutput)
+		return &failure{exitUsage, errors.New("nothing was changed: confirmation requires a terminal"), "to confirm: --yes"}
+	}
+	return app.goOn(ctx, "nothing was changed")
 }
 
 func newClusterDecommission(app *application) *cobra.Command {

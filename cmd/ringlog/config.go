@@ -162,6 +162,8 @@ type configReport struct {
 	Sensitive     bool           `json:"sensitive"`
 	Documentation string         `json:"documentation,omitempty"`
 	Synonyms      []configSource `json:"synonyms"` // all values that there are, the one that holds first
+	// SupersededBy names the broker setting that applies in place of this one.
+	SupersededBy string `json:"superseded_by,omitempty"`
 }
 
 // configSource is one of the values that stand behind a configuration.
@@ -178,7 +180,11 @@ func (app *application) describe(ctx context.Context, target configTarget, names
 		return nil, err
 	}
 	defer client.Close()
-	reports, err := describeResource(ctx, client, target, names)
+	describe := describeResource
+	if target.kind == kmsg.ConfigResourceTypeBroker {
+		describe = describeBroker
+	}
+	reports, err := describe(ctx, client, target, names)
 	if err == nil && target.kind == kmsg.ConfigResourceTypeBroker && target.name != "" && (len(names) == 0 || slices.Contains(names, logLevelSetting)) {
 		reports = append(reports, describeLogLevel(ctx, client, target.name)...)
 	}
@@ -266,7 +272,11 @@ func newConfigList(app *application) *cobra.Command {
 			}
 			rows := [][]string{{"NAME", "VALUE", "SOURCE"}}
 			for i := range reports {
-				rows = append(rows, []string{reports[i].Name, reports[i].shown(), reports[i].Source})
+				source := reports[i].Source
+				if winner := reports[i].SupersededBy; winner != "" {
+					source += ", superseded by " + winner
+				}
+				rows = append(rows, []string{reports[i].Name, reports[i].shown(), source})
 			}
 			table(app.output, rows)
 		})
@@ -304,6 +314,9 @@ func newConfigGet(app *application) *cobra.Command {
 					fmt.Sprintf("list the names: ringlog config list %s %s --all-configs", arguments[0], arguments[1])}
 			}
 		}
+		for i := range reports {
+			reports[i].useEffectiveValue()
+		}
 		return app.print(reports, func() {
 			for i := range reports {
 				app.printConfig(&reports[i])
@@ -316,6 +329,9 @@ func newConfigGet(app *application) *cobra.Command {
 func (app *application) printConfig(r *configReport) {
 	fmt.Fprintf(app.output, "%s=%s\n", r.Name, r.shown())
 	details := []string{r.Type, "from " + r.Source}
+	if r.SupersededBy != "" {
+		details = append(details, "superseded by "+r.SupersededBy)
+	}
 	if r.ReadOnly {
 		details = append(details, "cannot be changed while the broker runs")
 	}
@@ -369,7 +385,7 @@ func (f *configFlags) alterations() ([]kadm.AlterConfig, error) {
 				}
 				return nil, usageErrorf("%s %q is not name=value", group.flag, text)
 			}
-			value, err := units.Setting(name, value)
+			value, err := units.EnteredSetting(name, value)
 			if err != nil {
 				return nil, usageErrorf("%s: %w", name, err)
 			}
@@ -528,7 +544,7 @@ func (app *application) alterConfigs(ctx context.Context, target configTarget, a
 		} else if target.outsideKadm() {
 			err = checkUnsetAmong(app.groupConfigNames(ctx, target), target, alterations)
 		} else {
-			err = checkUnset(ctx, admin, target, alterations)
+			err = cmp.Or(checkUnset(ctx, admin, target, alterations), checkSuperseded(ctx, client, target, alterations))
 		}
 		if err != nil {
 			return err

@@ -82,17 +82,17 @@ func TestTopicSettingsThatDeleteRecordsAsk(t *testing.T) {
 	s.do("topic create empty " + week)
 	before := s.do("config list topic orders")
 
-	s.decline("topic alter orders --set retention.ms=7", "Topic orders has 100 records past a retention of 7ms.", "up to 100 records")
-	s.decline("config set topic orders retention.ms=7", "up to 100 records")
-	s.decline("topic alter orders ahead empty --set retention.ms=7", "Topic ahead has 100", "up to 200 records")
+	s.decline("topic alter orders --set retention.ms=7ms", "Topic orders has 100 records past a retention of 7ms.", "up to 100 records")
+	s.decline("config set topic orders retention.ms=7ms", "up to 100 records")
+	s.decline("topic alter orders ahead empty --set retention.ms=7ms", "Topic ahead has 100", "up to 200 records")
 	s.decline("topic alter orders --unset retention.ms", "100 records past a retention of 0s")
-	s.decline("topic alter orders --set retention.bytes=7", "100 records past a retention of 7 bytes")
+	s.decline("topic alter orders --set retention.bytes=7B", "100 records past a retention of 7 bytes")
 	s.decline("topic alter orders --set cleanup.policy=compact", "100 records that compaction may remove")
 	s.decline("topic alter orders --append cleanup.policy=compact", "100 records that compaction may remove")
 	s.decline("topic alter table --set cleanup.policy=delete", "100 records past a retention of 0s")
-	s.decline("topic alter table --set delete.retention.ms=7", "that compaction may remove")
+	s.decline("topic alter table --set delete.retention.ms=7ms", "that compaction may remove")
 	s.decline("topic alter backfill --set retention.ms=1d --set ringlog.retention.timestamp=record", "100 records past a retention of 1d")
-	s.decline("topic alter orders --set retention.ms=7 --dry-run")
+	s.decline("topic alter orders --set retention.ms=7ms --dry-run")
 	if after := s.do("config list topic orders"); after != before {
 		t.Errorf("declining changed the settings:\n%s", after)
 	}
@@ -100,12 +100,12 @@ func TestTopicSettingsThatDeleteRecordsAsk(t *testing.T) {
 	s.decline("topic alter orders backfill --set retention.ms=1d")
 	s.decline("topic alter orders --set retention.bytes=1GiB")
 	s.decline("topic alter orders --set retention.ms=-1")
-	s.decline("topic alter table --set retention.ms=7")
-	s.decline("topic alter empty --set retention.ms=7")
+	s.decline("topic alter table --set retention.ms=7ms")
+	s.decline("topic alter empty --set retention.ms=7ms")
 
-	s.decline("topic alter ahead --set retention.ms=7 --yes")
-	s.decline("config set topic backfill retention.ms=7 --yes")
-	s.do("topic alter orders --set retention.ms=7 --yes")
+	s.decline("topic alter ahead --set retention.ms=7ms --yes")
+	s.decline("config set topic backfill retention.ms=7ms --yes")
+	s.do("topic alter orders --set retention.ms=7ms --yes")
 	for _, topic := range []string{"ahead", "backfill", "orders"} {
 		requireAll(t, s.do("config get topic "+topic+" retention.ms"), "retention.ms=7\n")
 	}
@@ -121,18 +121,18 @@ func TestBrokerSettingsThatDeleteRecordsAsk(t *testing.T) {
 		for !strings.Contains(s.do("config get broker "+broker+" log.retention.ms"), value) {
 		}
 	}
-	s.decline("config set broker all log.retention.ms=7", "Topic orders has 100", "up to 100 records")
+	s.decline("config set broker all log.retention.ms=7ms", "Topic orders has 100", "up to 100 records")
 	s.decline("config set broker all log.cleanup.policy=compact", "up to 200 records")
 	s.decline("config set broker all log.retention.ms=1d")
 	applied("2", "=86400000")
 
-	s.decline("config set broker 1 log.retention.ms=7") // the other broker still keeps the records
+	s.decline("config set broker 1 log.retention.ms=7ms") // the other broker still keeps the records
 	applied("1", "=7\n")
-	s.decline("config set broker 2 log.retention.ms=7", "up to 100 records")
+	s.decline("config set broker 2 log.retention.ms=7ms", "up to 100 records")
 
 	s.decline("config set broker 2 log.retention.ms=2d")
 	applied("2", "=172800000")
-	s.decline("config set broker all log.retention.ms=8")
+	s.decline("config set broker all log.retention.ms=8ms")
 	applied("2", "=8\n")
 	s.decline("config set broker 2 --unset log.retention.ms", "100 records past a retention of 8ms")
 }
@@ -165,19 +165,19 @@ func TestConsoleAsksBeforeSettingsDeleteRecords(t *testing.T) {
 		}
 		return "&accept_deletion=" + url.QueryEscape(html.UnescapeString(checkbox[1]))
 	}
-	asked("set-broker-config", "broker=all&name=log.retention.ms&value=7")
+	asked("set-broker-config", "broker=all&name=log.retention.ms&value=7ms")
 	asked("reset-broker-config", "broker=all&name=log.retention.ms")
-	accept := asked("alter-topic", "topic=orders&config=retention.ms=7")
-	asked("alter-topic", "topic=orders&config=retention.ms=8"+accept)
+	accept := asked("alter-topic", "topic=orders&config=retention.ms=7ms")
+	asked("alter-topic", "topic=orders&config=retention.ms=8ms"+accept)
 	requireAll(t, s.do("config get topic orders retention.ms"), "retention.ms=604800000\n")
 
 	post("/ui/alter-topic", "topic=orders&config=retention.ms=1d", http.StatusOK)
-	post("/ui/alter-topic", "topic=orders&config=retention.ms=7"+accept, http.StatusOK)
+	post("/ui/alter-topic", "topic=orders&config=retention.ms=7ms"+accept, http.StatusOK)
 	requireAll(t, s.do("config get topic orders retention.ms"), "retention.ms=7\n")
 	s.fill("scripted", "", 0)
-	requireAll(t, post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7", http.StatusConflict), "up to 100 records", "accept_deletion=true")
-	post("/v1/console/set-broker-config", "broker=all&name=log.retention.ms&value=7", http.StatusConflict)
+	requireAll(t, post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7ms", http.StatusConflict), "up to 100 records", "accept_deletion=true")
+	post("/v1/console/set-broker-config", "broker=all&name=log.retention.ms&value=7ms", http.StatusConflict)
 	post("/v1/console/reset-broker-config", "broker=all&name=log.retention.ms", http.StatusConflict)
 	requireAll(t, s.do("config get topic scripted retention.ms"), "retention.ms=604800000\n")
-	post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7&accept_deletion=true", http.StatusOK)
+	post("/v1/console/alter-topic", "topic=scripted&config=retention.ms=7ms&accept_deletion=true", http.StatusOK)
 }

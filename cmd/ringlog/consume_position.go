@@ -22,9 +22,9 @@ func (app *application) position(flag, text string) (seek.Position, error) {
 	if err != nil {
 		return p, usageErrorf("%s %w", flag, err)
 	}
-	if p.Kind == seek.Offset && seek.IsEpochSeconds(p.Number/1000) {
+	if at, likely := p.LikelyTime(); likely {
 		fmt.Fprintf(app.errorOutput, "warning: %s %s is read as an offset, but looks like a timestamp\n  for that time, use %[1]s %[3]s or %[1]s @%[2]s\n",
-			flag, text, time.UnixMilli(p.Number).UTC().Format(time.RFC3339Nano))
+			flag, text, at)
 	}
 	return p, nil
 }

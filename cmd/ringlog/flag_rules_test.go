@@ -104,7 +104,7 @@ func TestFlagsWithoutEffectAreRejected(t *testing.T) {
 		"produce t --input json -k :":                                "--key-delimiter cannot be used with --input json",
 		"produce t --input json --keep-partitions -p 1":              "--keep-partitions cannot be used with --partition",
 		"quota set --user a --user b producer_byte_rate=1M":          "one value",
-		"topic alter t --set retention.ms=7 --force":                 "--force needs --partitions",
+		"topic alter t --set retention.ms=7ms --force":               "--force needs --partitions",
 	} {
 		t.Run(line, func(t *testing.T) { terminal{t, s.script}.expect(line, "", exitUsage, want) })
 	}

@@ -9,7 +9,7 @@ import (
 // unpromptedCommands can delete or overwrite data, offsets, access or membership, and do not ask for confirmation.
 var unpromptedCommands = []string{
 	"clients unsubscribe",
-	"cluster balance", "cluster decommission", "cluster elect", "cluster expiry resume", "cluster logs adopt", "cluster move",
+	"cluster decommission", "cluster elect", "cluster expiry resume", "cluster logs adopt", "cluster move",
 	"cluster upgrade finalize", "cluster voters remove", "cluster voters replace",
 	"disk accept", "disk drain", "disk identify", "disk move", "disk repair", "disk replace",
 	"group reset",

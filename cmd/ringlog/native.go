@@ -76,7 +76,11 @@ func explainNative(err error) error {
 	case errors.Is(err, client.ErrAuthentication):
 		return &failure{exitRefused, err, kafkaHints[kerr.SaslAuthenticationFailed.Code]}
 	case !rejected && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrTimeout)):
-		return &failure{exitUnreachable, err, "every broker needs a reachable native listener: ringlog serve --native-addr host:port"}
+		hint := "every broker needs a reachable native listener: ringlog serve --native-addr host:port"
+		if errors.Is(err, client.ErrTimeout) {
+			hint += "\n" + slowLinkHint
+		}
+		return &failure{exitUnreachable, err, hint}
 	}
 	return &failure{code: exitRefused, cause: err}
 }

@@ -207,8 +207,10 @@ func stalledFailure(topic string, last *refusal) error {
 		return explainKafka(fmt.Errorf("sending to %s: the broker rejected every retry: %w", topic, last), last.code)
 	}
 	return &failure{exitUnreachable, fmt.Errorf("sending to %s: %w", topic, errStalled),
-		"the records counted above are stored; the next ones may or may not be: look before sending them again"}
+		"the records counted above are stored; the next ones may or may not be: look before sending them again\n" + slowLinkHint}
 }
+
+const slowLinkHint = "on a slow link, allow more time for each request with --timeout, such as --timeout 2m"
 
 func noPartition(topic string, partition int32, partitions []int32) error {
 	return &failure{exitNotFound, fmt.Errorf("topic %q has no partition %d", topic, partition),

@@ -229,7 +229,7 @@ func killBrokerUnderProduce(t *testing.T, timeout time.Duration) error {
 	if got.code == exitOK {
 		t.Fatalf("produce succeeded without a broker\n%s%s", got.output, got.complaint)
 	}
-	if got.code != exitUnreachable || !strings.Contains(got.output, "1 record to orders") || !strings.Contains(got.complaint, "look before sending them again") {
+	if got.code != exitUnreachable || !strings.Contains(got.output, "1 record to orders") || !strings.Contains(got.complaint, "look before sending them again") || !strings.Contains(got.complaint, "--timeout") {
 		return fmt.Errorf("exit code %d\n%s%s", got.code, got.output, got.complaint)
 	}
 	return nil

@@ -112,7 +112,7 @@ applies to each 500, and progress is shown on standard error.`,
 			if values[name] != nil {
 				return usageErrorf("configuration name %q is repeated", name)
 			}
-			value, err := units.Setting(name, value)
+			value, err := units.EnteredSetting(name, value)
 			if err != nil {
 				return usageErrorf("%s: %w", name, err)
 			}

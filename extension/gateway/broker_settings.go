@@ -15,6 +15,8 @@ type BrokerSetting struct {
 	Secret        bool   `json:"secret"`
 	// Values starts with the one that applies. Those of a secret are empty.
 	Values []SettingValue `json:"values"`
+	// SupersededBy names the setting that applies in place of this one, as log.retention.ms does for log.retention.hours.
+	SupersededBy string `json:"superseded_by,omitempty"`
 }
 
 // SettingValue is a value with its source: broker, cluster, static or default.
@@ -89,8 +91,15 @@ func (g *Gateway) serveSettings(context.Context, message[struct{}]) (message[[]B
 }
 
 func settingsOf(values []meta.ConfigValue) (settings []BrokerSetting) {
+	sources := map[string]meta.ConfigSource{}
 	for _, v := range values {
-		setting := BrokerSetting{v.Key.Name, v.Key.Documentation, v.Key.Dynamic, v.Key.Sensitive, []SettingValue{}}
+		sources[v.Key.Name] = v.Source
+	}
+	for _, v := range values {
+		setting := BrokerSetting{Name: v.Key.Name, Documentation: v.Key.Documentation, Dynamic: v.Key.Dynamic, Secret: v.Key.Sensitive, Values: []SettingValue{}}
+		if winner, superseded := meta.SupersededBy(v.Key.Name, sources); superseded {
+			setting.SupersededBy = winner.Name
+		}
 		for _, layer := range v.Synonyms {
 			if setting.Secret {
 				layer.Value = ""
@@ -112,6 +121,9 @@ func (o *Operator) ConfigureBroker(ctx context.Context, node int32, change Setti
 		// The broker would report success for resetting such a name, and its error for setting it may quote a password.
 		if key, known := meta.AcceptedBrokerConfigKey(change.Name); !known || !key.Dynamic {
 			return fail(extension.ErrInvalid, "%.128q is not a setting that can change while the broker runs", change.Name)
+		}
+		if name, winner, found := meta.SupersededChange(o.g.Broker.Image().BrokerConfigs(node), change.alteration(node).Changes); found {
+			return fail(extension.ErrInvalid, "%s would have no effect, because %s is set and takes precedence: change or reset that setting", name, winner)
 		}
 		if node == meta.EveryBroker {
 			err = o.g.configure(ctx, change.alteration(node))

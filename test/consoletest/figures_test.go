@@ -170,7 +170,7 @@ func TestRecordsAndChangesReachOtherNodes(t *testing.T) {
 		{"reset-offsets", "group=active&offsets=events:0:-1", "400 Bad Request"},
 		{"create-topic", "topic=events", "409 Conflict"},
 		{"create-topic", "topic=new&replicas=4", "400 Bad Request"},
-		{"alter-topic", "topic=events&partitions=2&config=retention.ms=1&accept_deletion=true", "400 Bad Request"},
+		{"alter-topic", "topic=events&partitions=2&config=retention.ms=1ms&accept_deletion=true", "400 Bad Request"},
 		{"alter-topic", "topic=events&partitions=4&config=no.such.setting=1", "400 Bad Request"},
 		{"delete-topic", "topic=events", "400 Bad Request"},
 		{"delete-topic", "topic=__consumer_offsets&confirm=__consumer_offsets", "400 Bad Request"},

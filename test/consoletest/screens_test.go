@@ -160,7 +160,7 @@ func TestScreens(t *testing.T) {
 	b.expect("The record was produced", "Partition 1, offset 0", "two\nlines", "9 B", "origin\tconsole")
 	b.open(s.ui("alter-topic?topic=orders"))
 	b.tolerated = "status of 409"
-	b.fill("config", "retention.ms=7")
+	b.fill("config", "retention.ms=7ms")
 	b.click("Alter topic")
 	b.expect("past a retention of 7ms", "Nothing was changed", "Delete these records")
 	b.sound()

@@ -163,7 +163,7 @@ func TestShortestStaticRetentionDoesNotWin(t *testing.T) {
 	s.eventually("cluster status --json", "broker 3 keeps data longer than its own settings say, because of those of brokers [1]")
 	s.run("cluster status", "offsets.retention.minutes is 10080 on broker 1, 10080 on broker 2, 1 on broker 3")
 
-	s.run("config set broker all log.retention.ms=1 --yes", "")
+	s.run("config set broker all log.retention.ms=1ms --yes", "")
 	s.awaitExpiry("orders")
 }
 

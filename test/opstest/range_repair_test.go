@@ -160,7 +160,7 @@ func TestCompactedReplicasRepairEachOther(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "log.cleaner.backoff.ms=50")
 	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config segment.ms=300 "+
-		"--config delete.retention.ms=100 --config min.cleanable.dirty.ratio=0.01", "")
+		"--config delete.retention.ms=100ms --config min.cleanable.dirty.ratio=0.01", "")
 	client, want := s.client(), map[string]string{}
 	write := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -218,7 +218,7 @@ func TestCompactedReplicasRepairEachOther(t *testing.T) {
 // siteWithARestoredLog returns a stopped node whose log is from before the others removed offsets 0 and 1.
 func siteWithARestoredLog(t *testing.T) (*site, *devcluster.Node) {
 	s := startSite(t, "log.cleaner.backoff.ms=50")
-	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config delete.retention.ms=1 "+
+	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config delete.retention.ms=1ms "+
 		"--config min.cleanable.dirty.ratio=0.01 --config min.compaction.lag.ms=3600000", "")
 	client := s.client()
 	for _, r := range []*kgo.Record{{Key: []byte("deleted"), Value: []byte("old")}, {Key: []byte("deleted")}, {Key: []byte("kept"), Value: []byte("value")}} {

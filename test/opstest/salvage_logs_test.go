@@ -107,7 +107,7 @@ func TestReplacedAndRemovedLogsAreSalvaged(t *testing.T) {
 	s.run("topic delete removed --yes", "") // broker 1 has no replica of it, so it gets no tombstone
 	must(t, first.Start(t.Context()))
 	s.awaitSalvaged(dirs[0], "only refilled")
-	s.run("config set broker 1 ringlog.salvage.retention.ms=1", "")
+	s.run("config set broker 1 ringlog.salvage.retention.ms=1ms", "")
 	s.awaitSalvaged(dirs[0])
 
 	must(t, first.Stop())

@@ -41,7 +41,7 @@ func TestRebootDelaysDeletionsButNotExpiry(t *testing.T) {
 	}
 
 	for _, line := range []string{
-		fmt.Sprint("topic trim orders --to ", end), "config set topic orders retention.ms=1 --yes", "config set broker all log.retention.ms=1000 --yes",
+		fmt.Sprint("topic trim orders --to ", end), "config set topic orders retention.ms=1ms --yes", "config set broker all log.retention.ms=1000 --yes",
 		"topic alter orders --set retention.bytes=1 --yes", "topic delete orders",
 	} {
 		output, err := exec.CommandContext(s.ctx, ringlogtest.Binary(t), append(strings.Fields(line), "--brokers", s.brokers[0])...).CombinedOutput()

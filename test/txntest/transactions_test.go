@@ -119,7 +119,7 @@ func (r rig) awaitOffset(offset int64, code int16) {
 
 func TestCompactionDropsAbortedRecordsAndMarkers(t *testing.T) {
 	r := start(t)
-	r.run("topic alter out --set cleanup.policy=compact --set segment.ms=20 --set delete.retention.ms=1 --set min.cleanable.dirty.ratio=0.01 --yes")
+	r.run("topic alter out --set cleanup.policy=compact --set segment.ms=20 --set delete.retention.ms=1ms --set min.cleanable.dirty.ratio=0.01 --yes")
 	p := r.producer("a")
 	r.transact(p, "k-old", kgo.TryCommit)
 	r.transact(p, "k-new", kgo.TryCommit)

@@ -86,6 +86,11 @@ func (p Position) Offset(start, end, byTime int64) int64 {
 	return math.MaxInt64
 }
 
+// LikelyTime returns the time that an offset would stand for, if it looks like epoch milliseconds.
+func (p Position) LikelyTime() (text string, likely bool) {
+	return time.UnixMilli(p.Number).UTC().Format(time.RFC3339Nano), p.Kind == Offset && IsEpochSeconds(p.Number/1000)
+}
+
 // IsEpochSeconds reports whether number has ten digits, as Unix times from 2001 to 2286 do.
 func IsEpochSeconds(number int64) bool { return number >= 1e9 && number < 1e10 }
 

@@ -51,3 +51,24 @@ func wholePeriods(value, period string) (int64, error) {
 	}
 	return int64(duration / settingPeriods[period]), err
 }
+
+// The settings whose small values delete records.
+var (
+	retentionTimes = []string{"retention.ms", "log.retention.ms", "delete.retention.ms", "log.cleaner.delete.retention.ms", "ringlog.salvage.retention.ms"}
+	retentionSizes = []string{"retention.bytes", "log.retention.bytes"}
+)
+
+// EnteredSetting is Setting for a value that a user enters in a command or the console. It also rejects a retention
+// without a unit that is so small that the unit must have been forgotten. A size of 1 passes: it is the usual way to keep
+// only the active segment, which by default holds the 1 GiB that may be meant.
+func EnteredSetting(name, value string) (string, error) {
+	number, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+	switch {
+	case err != nil:
+	case slices.Contains(retentionTimes, name) && number > 0 && number < 1000:
+		return "", fmt.Errorf("%d needs a unit, because it would keep records for less than a second: write %[1]dd for days, or %[1]dms if you mean that", number)
+	case slices.Contains(retentionSizes, name) && number > 1 && number < 1024:
+		return "", fmt.Errorf("%d needs a unit, because it would keep less than 1 KiB: write %[1]dGiB, or %[1]dB if you mean that", number)
+	}
+	return Setting(name, value)
+}
