@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 
@@ -32,6 +31,7 @@ func (r *resolved) protections() map[string]bool {
 		note("clients", "certificates", e.guard.RequiresCertificate())
 		note("clients", "login", e.guard.Authenticates())
 		note("clients", "acls", r.authority.Enforcing())
+		has[clientAnyLogin] = has[clientAnyLogin] || e.guard.Authenticates()
 	}
 	if r.AdminAddr != AdminOff {
 		noteProtocol("admin", r.protocols[adminListener])
@@ -292,7 +292,6 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 	policy := securityPolicy{keep: chosen && c.boolean(meta.KeepSecurityConfig), byDefault: !chosen, has: c.protections(), approvals: approvals}
 	policy.unsecured = !c.isSecure() && !c.isController()
 	policy.hasFile = c.hasFile
-	policy.anyLogin = slices.ContainsFunc(c.clientEndpoints(), func(e *listenerConfig) bool { return e.guard.Authenticates() })
 	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.disks.securitySaver()}
 	s.disks.guard = s.guard
 	copies, err := s.disks.readSecurityFiles()

@@ -140,8 +140,9 @@ func TestMemberWithoutARecordIsCheckedAgainstItsUsersAndACLs(t *testing.T) {
 	}}
 	secured := meta.RecordNodeSettings{ID: 1, Settings: map[string]string{meta.SecuredSetting: "true"}}
 	open := securityPolicy{byDefault: true, unsecured: true, has: map[string]bool{"clients.sasl": false, clientLogin: false, clientACLs: false}}
-	onlyLogin := securityPolicy{byDefault: true, anyLogin: true, has: map[string]bool{"clients.sasl": true, clientLogin: true, clientACLs: false}}
-	loginRecord := securityRecord{"clients.sasl": {on: true}}
+	onlyLogin := securityPolicy{byDefault: true, has: map[string]bool{"clients.sasl": true, clientLogin: true, clientAnyLogin: true, clientACLs: false}}
+	onlyAdmin := securityPolicy{byDefault: true, has: open.has}
+	loginRecord, adminRecord := securityRecord{"clients.sasl": {on: true}}, securityRecord{"admin.sasl": {on: true}}
 	for name, c := range map[string]struct {
 		level  meta.FeatureLevel
 		stored []meta.Command
@@ -154,6 +155,8 @@ func TestMemberWithoutARecordIsCheckedAgainstItsUsersAndACLs(t *testing.T) {
 		"neither at level 5":             {5, nil, nil, open, nil},
 		"an open member at level 6":      {6, []meta.Command{user, acl}, nil, open, nil},
 		"a secured member at level 6":    {6, []meta.Command{user, secured}, nil, open, cluster.ErrSecurityRemoved},
+		"a record of the admin port":     {6, []meta.Command{user, secured}, adminRecord, open, cluster.ErrSecurityRemoved},
+		"users of the admin port":        {6, []meta.Command{user, secured}, adminRecord, onlyAdmin, nil},
 		"a record that cannot list ACLs": {5, []meta.Command{acl, secured}, loginRecord, onlyLogin, cluster.ErrSecurityRemoved},
 		"a record that would list them":  {6, []meta.Command{acl, secured}, loginRecord, onlyLogin, nil},
 	} {
@@ -166,6 +169,33 @@ func TestMemberWithoutARecordIsCheckedAgainstItsUsersAndACLs(t *testing.T) {
 		g := &securityGuard{node: 1, policy: c.policy}
 		if err := g.load(securityCopies{primary: c.record}, image); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestLoginOfSomeListenersIsKept(t *testing.T) {
+	// A startup says which listeners need a login, then the approval, and after ! the number that its rejection asks for.
+	for name, startups := range map[string]string{
+		"lost":                       "some some none!1 none:1 none",
+		"added step by step":         "none some all some!1 none!1",
+		"removed step by step":       "all some:1 some:1 none:1 none",
+		"approval dropped in a step": "all some:1 some none!1",
+		"on again":                   "some none:1 some none:1!2 none:2",
+		"on again with the approval": "none:3 some:3 none:3!4",
+		"abandoned removal":          "all some:1 all some:1!2 some:2 none:1!2 none:2",
+	} {
+		g := new(securityGuard)
+		for i, startup := range strings.Fields(startups) {
+			settings, want, rejected := strings.Cut(startup, "!")
+			listeners, number, approved := strings.Cut(settings, ":")
+			all := listeners == "all"
+			g.policy = securityPolicy{byDefault: true, has: map[string]bool{"clients.sasl": all, clientLogin: all, clientAnyLogin: listeners != "none"}}
+			if approved {
+				g.policy.approvals, _ = parseApprovals("sasl:" + number)
+			}
+			if _, _, err := g.decide(finalizedImage()); (err != nil) != rejected || rejected && !strings.Contains(err.Error(), "=sasl:"+want+" ") {
+				t.Errorf("%s: startup %d (%s): %v", name, i, startup, err)
+			}
 		}
 	}
 }

@@ -25,6 +25,9 @@ const (
 	clientACLs = "clients.acls"
 	// clientLogin is recorded if some client listeners need SASL and all others a certificate.
 	clientLogin = "clients.login"
+	// clientAnyLogin is recorded if only some client listeners need a login. The others are often reachable only from a
+	// trusted network, and the console takes its login from the secured ones.
+	clientAnyLogin = "clients.any-login"
 )
 
 func isProtection(name string) bool {
@@ -131,9 +134,9 @@ type securityPolicy struct {
 	byDefault bool
 	// unsecured says that the node is a broker without ACLs and without a secured port.
 	unsecured bool
-	// anyLogin says that some client listener needs SASL or a certificate, and hasFile that a configuration file was read.
-	anyLogin, hasFile bool
-	// recordsAccess adds clientACLs and clientLogin to the record.
+	// hasFile says that a configuration file was read.
+	hasFile bool
+	// recordsAccess adds clientACLs, clientLogin and clientAnyLogin to the record.
 	recordsAccess bool
 }
 
@@ -147,7 +150,7 @@ func (p securityPolicy) at(image *meta.Image) securityPolicy {
 
 // approval returns the kind of approval that removes a protection, and the number that the settings have for it.
 func (p securityPolicy) approval(name string) (kind string, number uint64) {
-	if name == clientACLs || name == clientLogin {
+	if name == clientACLs || name == clientLogin || name == clientAnyLogin {
 		return "sasl", max(p.approvals["sasl"], p.approvals["certificates"])
 	}
 	_, kind, _ = strings.Cut(name, ".")
@@ -230,8 +233,31 @@ func (p securityPolicy) advance(own securityRecord, others []securityRecord) sec
 				next[name] = protectionState{max(own[name].number, own["clients.sasl"].number, approved), on}
 			}
 		}
+		next[clientAnyLogin] = p.advanceAnyLogin(own)
 	}
 	return latestOf(own, next)
+}
+
+// advanceAnyLogin returns the next state of clientAnyLogin. An operator may open the listeners one after the other, so
+// the approval that has opened the first also opens the last.
+func (p securityPolicy) advanceAnyLogin(own securityRecord) protectionState {
+	state := own[clientAnyLogin]
+	_, approved := p.approval(clientAnyLogin)
+	if state.on && !p.has[clientAnyLogin] {
+		return protectionState{max(state.number, approved), false}
+	}
+	if !p.has[clientAnyLogin] || p.has[clientLogin] {
+		return state
+	}
+	for _, name := range []string{"clients.sasl", "clients.certificates", clientLogin} {
+		if own[name].on {
+			return protectionState{max(state.number, own[name].number), true}
+		}
+	}
+	if state.on {
+		return state
+	}
+	return protectionState{max(state.number, approved), true}
 }
 
 // securityCopies is what startup finds in a node's directories.

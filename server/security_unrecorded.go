@@ -8,8 +8,8 @@ import (
 	"ringlog/meta"
 )
 
-// A node can lack a record although it was secured: releases up to 0.8.0 wrote none by default, and a protection is
-// recorded only if every client listener has it. Stored users and ACLs then stand in for the record, unless the node is
+// A node can lack a record although it was secured: releases up to 0.8.0 wrote none by default, and 0.9.0 recorded a
+// login only if every client listener had it. Stored users and ACLs then stand in for the record, unless the node is
 // known to have run without enforcing them. It notes that in the record's file, so that preparing users on an open broker
 // does not stop its next startup.
 
@@ -37,7 +37,7 @@ func onlyNotes(file securityRecord) securityRecord {
 func (p securityPolicy) unenforced(access *meta.Access) map[string]bool {
 	enforcesACLs, servesClients := p.has[clientACLs]
 	return map[string]bool{
-		"clients.sasl": servesClients && !p.anyLogin && len(access.Credentials) > 0,
+		"clients.sasl": servesClients && !p.has[clientAnyLogin] && len(access.Credentials) > 0,
 		clientACLs:     servesClients && !enforcesACLs && security.HasOwnACLs(access),
 	}
 }
@@ -55,6 +55,16 @@ func (p securityPolicy) advanceNotes(notes securityRecord, access *meta.Access) 
 	return next
 }
 
+// coversClients reports whether the record has a protection of the client listeners, or its removal.
+func (r securityRecord) coversClients() bool {
+	for name := range r {
+		if strings.HasPrefix(name, "clients.") {
+			return true
+		}
+	}
+	return false
+}
+
 // checkStoredAccess fails if a node that has no configuration file would start to ignore the users or ACLs that it has stored.
 func (p securityPolicy) checkStoredAccess(node int32, own, notes securityRecord, stored *meta.Image) error {
 	if p.hasFile || !p.byDefault && !p.keep || stored.RecordedOpen(node) {
@@ -66,9 +76,11 @@ func (p securityPolicy) checkStoredAccess(node int32, own, notes securityRecord,
 	}
 	// Before finalization, a record says nothing about ACLs.
 	omitsACLs := !stored.Finalized(meta.FeatureDefaultSecurity) && own["clients.sasl"].number == 0 && own["clients.certificates"].number == 0
+	// A record of only the admin or peer port says nothing about clients. While such a port is secured, the settings were not lost.
+	omitsClients := p.unsecured && !own.coversClients()
 	implied := securityRecord{}
 	for name, lacking := range p.unenforced(stored.Access()) {
-		unrecorded := len(own) == 0 || name == clientACLs && omitsACLs
+		unrecorded := len(own) == 0 || omitsClients || name == clientACLs && omitsACLs
 		if lacking && unrecorded && !notes[unenforcedPrefix+name].on {
 			implied[name] = protectionState{on: true}
 		}

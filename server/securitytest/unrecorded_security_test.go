@@ -49,6 +49,7 @@ func TestStoredUsersAndACLsStandInForTheRecord(t *testing.T) {
 		check(must(admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:alice").Topics(name).Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)))[0].Err)
 	}
 	withACLs := []string{unrecorded, acls, "super.users=User:ANONYMOUS"}
+	withAdmin := []string{mixed, "admin-addr=127.0.0.1:0", "listener.security.protocol.map=ADMIN:SASL_PLAINTEXT"}
 	type startup struct {
 		file     string
 		settings []string
@@ -61,14 +62,16 @@ func TestStoredUsersAndACLsStandInForTheRecord(t *testing.T) {
 		store    func(*kadm.Client)
 		startups []startup
 	}{
-		"users":                    {[]string{unrecorded, mixed}, storeUser, []startup{bare(false), bare(false), with(true, sasl)}},
-		"ACLs":                     {withACLs, storeACL, []startup{bare(false), with(true, acls)}},
-		"only the authorizer lost": {withACLs, storeACL, []startup{with(false, sasl)}},
-		"one of two listeners":     {[]string{mixed}, storeUser, []startup{with(true, mixed), bare(false)}},
-		"approved":                 {withACLs, storeACL, []startup{with(false, "ringlog.remove.security=tls:1"), with(true, "ringlog.remove.security=sasl:1"), bare(true)}},
-		"with a file":              {[]string{unrecorded, mixed}, storeUser, []startup{{file: file, starts: true}, bare(true)}},
-		"users prepared early":     {nil, storeUser, []startup{bare(true), bare(true), with(true, mixed), bare(false)}},
-		"nothing stored":           {[]string{unrecorded, mixed}, nil, []startup{bare(true)}},
+		"users":                      {[]string{unrecorded, mixed}, storeUser, []startup{bare(false), bare(false), with(true, sasl)}},
+		"ACLs":                       {withACLs, storeACL, []startup{bare(false), with(true, acls)}},
+		"only the authorizer lost":   {withACLs, storeACL, []startup{with(false, sasl)}},
+		"one of two listeners":       {[]string{mixed}, storeUser, []startup{with(true, mixed), bare(false)}},
+		"a secured admin port too":   {withAdmin, storeUser, []startup{bare(false), with(true, withAdmin...), bare(false)}},
+		"logins that are not stored": {[]string{mixed}, nil, []startup{bare(false), {file: file}, with(true, "ringlog.remove.security=sasl:1"), bare(true)}},
+		"approved":                   {withACLs, storeACL, []startup{with(false, "ringlog.remove.security=tls:1"), with(true, "ringlog.remove.security=sasl:1"), bare(true)}},
+		"with a file":                {[]string{unrecorded, mixed}, storeUser, []startup{{file: file, starts: true}, bare(true)}},
+		"users prepared early":       {nil, storeUser, []startup{bare(true), bare(true), with(true, mixed), bare(false)}},
+		"nothing stored":             {[]string{unrecorded, mixed}, nil, []startup{bare(true)}},
 	} {
 		for _, clustered := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, clustered %t", label, clustered), func(t *testing.T) {
