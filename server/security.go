@@ -115,6 +115,7 @@ func (r *resolved) resolveSecurity() (err error) {
 		r.adminSecurity = configure(r.security, !r.AdminAllowRemote, cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
 	}
 	faults = append(faults, inSetting("peer port", r.resolvePeerSecurity()))
+	faults = append(faults, r.checkProtocolMap())
 	for _, name := range slices.DeleteFunc(r.security.Unused(r.protocols), r.isForBrokers) {
 		if name == clientAuthSetting && r.ignoresClientAuth() {
 			continue

@@ -63,7 +63,7 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
 			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})
 	}
-	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings(), r.closedPortWarnings(),
+	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings(), r.closedPortWarnings(), r.protocolMapWarnings(),
 		r.weakeningWarnings(), r.loopbackNameWarnings(ctx, net.DefaultResolver))
 	slices.SortStableFunc(all, func(a, b SettingWarning) int { return strings.Compare(a.Setting, b.Setting) })
 	return all
@@ -95,6 +95,10 @@ func (r *resolved) ignoredWarnings() (all []SettingWarning) {
 		if !r.isController() && !slices.ContainsFunc(r.clientEndpoints(), func(e *listenerConfig) bool { return listenerLimitName(e.name) == name }) {
 			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, NATIVE or HTTP", true})
 		}
+	}
+	for _, name := range slices.DeleteFunc(r.security.UnusedLifetimes(r.protocols), r.isForBrokers) {
+		all = append(all, SettingWarning{Setting: name, Problem: "no listener of this node has this name", Consequence: "the limit applies to no session",
+			Remedy: "use a name from listeners, NATIVE or HTTP"})
 	}
 	return all
 }

@@ -114,3 +114,17 @@ func (s Settings) Unused(protocols map[string]string) (unused []string) {
 	}
 	return unused
 }
+
+// UnusedLifetimes returns the session lifetimes that are set for a listener which is not in protocols.
+func (s Settings) UnusedLifetimes(protocols map[string]string) (unused []string) {
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		used := key == reauthMillis || !strings.HasSuffix(key, reauthMillis) || s[key] == "0"
+		for name := range protocols {
+			used = used || strings.HasPrefix(key, normalize(listenerPrefix+name+"."))
+		}
+		if !used {
+			unused = append(unused, key)
+		}
+	}
+	return unused
+}
