@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"slices"
 
 	"ringlog/admin/accessname"
 	"ringlog/extension/gateway"
@@ -28,7 +29,11 @@ func (c *Console) setUser(r *request) (*outcome, error) {
 		return nil, invalid("%v", err)
 	}
 	options := gateway.PasswordOptions{PlannedRotation: r.flag("planned_rotation"), MustExist: r.flag("existing")}
-	return &outcome{next: link("users")}, c.operator(r).SetPassword(r.ctx, r.form.Get("user"), cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password), options)
+	user, result := r.form.Get("user"), &outcome{next: link("users")}
+	if !options.MustExist && !slices.ContainsFunc(r.image.Access().Credentials, func(stored meta.Credential) bool { return stored.User == user }) {
+		result.Created, result.next = true, link("users", "created", "true")
+	}
+	return result, c.operator(r).SetPassword(r.ctx, user, cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password), options)
 }
 
 func deleteUserCommand(r *request) commandLine {

@@ -225,6 +225,8 @@ type outcome struct {
 	Partition  *int32 `json:"partition,omitempty"`
 	Offset     *int64 `json:"offset,omitempty"`
 	Records    *int   `json:"records,omitempty"`
+	// Created says that set-user found no user of that name.
+	Created bool `json:"created,omitempty"`
 	// Unverified is redrive.Job.Unverified.
 	Unverified int64       `json:"unverified,omitempty"`
 	Command    commandLine `json:"command,omitempty"`

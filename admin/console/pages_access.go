@@ -8,7 +8,7 @@ var accessPages = []*page{
 	{Name: "broker-config", Section: "maintenance", Title: "Broker settings", load: loads((*Console).brokerConfig)},
 	{Name: "create-acl", Section: "access", Title: "Create ACLs", change: (*Console).createACLs, command: createACLsCommand, done: "The ACLs were created."},
 	{Name: "delete-acl", Section: "access", Title: "Delete ACL", change: (*Console).deleteACL, command: deleteACLCommand, done: "The ACL was deleted."},
-	{Name: "set-user", Section: "access", Title: "Set password", change: (*Console).setUser, command: setUserCommand, done: "The password was set."},
+	{Name: "set-user", Section: "access", Title: "Set password", change: (*Console).setUser, command: setUserCommand, done: "The password was set for the existing user."},
 	{Name: "delete-user", Section: "access", Title: "Delete user", change: (*Console).deleteUser, command: deleteUserCommand, done: "The user was deleted. Its ACLs and quotas remain."},
 	{Name: "set-quota", Section: "access", Title: "Set quota", change: (*Console).setQuota, command: setQuotaCommand, done: "The quota was set."},
 	{Name: "delete-quota", Section: "access", Title: "Remove quota", change: (*Console).deleteQuota, command: deleteQuotaCommand, done: "The quota was removed."},

@@ -36,7 +36,7 @@ var (
 	mirrorSettings    = mirrorParameters.Texts("source", "groups", "throttle", "interval", "replication-factor").Switches("no-groups")
 
 	// screenParameters carry a notice to any page, and identify any form.
-	screenParameters = params.Texts("done", "change", "unverified", submissionParameter)
+	screenParameters = params.Texts("done", "change", "unverified", "created", submissionParameter)
 )
 
 // operationParameters includes confirm, which like --yes may be given where it is not needed.

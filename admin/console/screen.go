@@ -160,6 +160,9 @@ func (s *screen) Done() string {
 			if s.Param("unverified") != "" {
 				return p.done + " Some letters could be matched only by offset. If a log has lost its end since they were written, check their jobs."
 			}
+			if s.Param("created") != "" {
+				return "A new user was created."
+			}
 			return p.done
 		}
 	}

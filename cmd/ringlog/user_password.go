@@ -23,6 +23,8 @@ const scramSaltBytes = 24
 // passwordReport is the result of `user create`.
 type passwordReport struct {
 	userReport
+	// Created says that the user had no password before.
+	Created           bool `json:"created"`
 	ConnectionsClosed bool `json:"connections_closed"`
 	RevokedTokens     int  `json:"revoked_tokens"`
 	// Warning says why connections of the old password may remain.
@@ -123,6 +125,7 @@ func setPassword(ctx context.Context, client *kgo.Client, user, password string,
 	var result adminwire.PasswordChangeResult
 	understood := readPasswordTag(&response.UnknownTags, &result)
 	report.ConnectionsClosed, report.RevokedTokens = result.EndedLogins, result.RevokedTokens
+	report.Created = !existed && !result.MissedCredential && !result.EndedLogins // the description may have been outdated
 	const remedy = "; if that password has leaked, delete the user and create it again"
 	switch {
 	case !understood && existed && !plannedRotation:
@@ -140,7 +143,11 @@ func setPassword(ctx context.Context, client *kgo.Client, user, password string,
 }
 
 func (app *application) printPasswordChange(r passwordReport) {
-	fmt.Fprintf(app.output, "Set the %s password of user %q\n", r.Mechanism, r.User)
+	if r.Created {
+		fmt.Fprintf(app.output, "Created the new user %q with a %s password\n", r.User, r.Mechanism)
+	} else {
+		fmt.Fprintf(app.output, "Set the %s password of the existing user %q\n", r.Mechanism, r.User)
+	}
 	if r.ConnectionsClosed {
 		fmt.Fprintln(app.output, "Connections that logged in with the old password are being closed.")
 	}

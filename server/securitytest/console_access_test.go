@@ -63,6 +63,8 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 		{"admin", "delete-quota", "user=alice&key=producer_byte_rate", 404, "no such quota"},
 		{"admin", "set-user", "user=alice+&password=p&existing=true", 200, ""},
 		{"admin", "set-user", "user=ali%0Ace&password=p", 200, ""},
+		{"admin", "set-user", "user=shopp&password=p", 200, `{"data":{"created":true,`},
+		{"admin", "set-user", "user=shopp&password=q", 200, `{"data":{"command":`},
 		{"admin", "set-user", "user=*&password=p", 400, "not a wildcard"},
 		{"admin", "delete-user", "user=alice+&confirm=alice", 400, "to confirm"},
 		{"admin", "delete-group", "group=g", 400, "to confirm"},
@@ -90,6 +92,22 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 		_, text := f.console(client, "admin", "GET", base+"/ui/"+page, parameters)
 		if !strings.Contains(text, "<b>&#34;a &#34;</b>") || strings.Contains(text, "confirm=") || strings.Contains(text, "accept_lockout") {
 			t.Errorf("%s hides the blank, or takes a confirmation from its address: %s", page, text)
+		}
+	}
+}
+
+func TestConsoleSaysWhetherTheUserIsNew(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	client, base := consoleClient(t, f.tls()), "https://"+f.server.AdminAddr().String()
+	for _, want := range []string{"A new user was created", "for the existing user"} {
+		status, location := f.console(client, "admin", "POST", base+"/ui/set-user", "user=shopp&password=p")
+		path, parameters, _ := strings.Cut(location, "?")
+		if status != 303 {
+			t.Fatalf("%d %s", status, location)
+		}
+		if _, page := f.console(client, "admin", "GET", base+path, parameters); !strings.Contains(page, want) {
+			t.Errorf("%s lacks %q", location, want)
 		}
 	}
 }

@@ -143,6 +143,7 @@ addEventListener("DOMContentLoaded", () => {
   if (address.searchParams.has("done")) { // a confirmation does not belong in a shared link
     address.searchParams.delete("done");
     address.searchParams.delete("change");
+    address.searchParams.delete("created");
     history.replaceState(null, "", address);
   }
   if ($("main[data-live]")) {
