@@ -379,3 +379,14 @@ func TestCongestionControlIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestNamedBrokerMayUseThePortAndTheMemory(t *testing.T) {
+	for listen, want := range map[string]Level{"127.0.0.1:9092": OK, "10.0.0.7:9092": Error} {
+		f := machine()
+		f.Config.Listen, f.Directory.Holder, f.Memory.AvailableBytes = listen, "", 1<<30
+		f.Broker.Named, f.Broker.WithoutSettings = true, true
+		if findings := Examine(f); Worst(findings) != want {
+			t.Errorf("%s: %+v", listen, findings)
+		}
+	}
+}

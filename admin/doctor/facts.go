@@ -215,6 +215,8 @@ type Broker struct {
 	Skipped string `json:"skipped,omitempty"`
 	// Named: a person has said that there is a broker; else it was looked for where one with these settings would be.
 	Named bool `json:"named"`
+	// WithoutSettings says that the broker was named without any flag of serve, so the settings need not be its own.
+	WithoutSettings bool `json:"without_settings,omitempty"`
 	// HasDirectory: the broker whose data the data directory holds is one of the cluster that answers.
 	HasDirectory Answer `json:"has_data_dir,omitempty"`
 	// Members are the brokers of the cluster, as its metadata tells clients.
@@ -249,6 +251,12 @@ type Controller struct {
 	ID      int32  `json:"id"`
 	Address string `json:"address"` // of its peer port
 	Up      bool   `json:"up"`
+}
+
+// mayBeNamedBroker reports whether the named broker may be what uses the port and the memory. Settings with a loopback
+// listener, such as the defaults, are not those of a node that is about to join that broker.
+func (f *Facts) mayBeNamedBroker() bool {
+	return f.Broker.WithoutSettings && f.Network.ListenFree == No && isLoopback(hostOf(f.Config.Listen))
 }
 
 // NoBroker says whether no broker runs with these settings: nobody answers, listens, or uses the data directory.

@@ -27,7 +27,7 @@ func examineMemory(f *Facts, l *list) {
 		l.fail(check, seen, "the broker will be OOM-killed or stalled when it uses its budget", do)
 	case want > total/4*3:
 		l.warn(check, seen, "little is left for the heap, sockets and other processes: the broker may be OOM-killed or stalled under load", do)
-	case m.AvailableBytes > 0 && want > m.AvailableBytes && f.Directory.Holder == "" && !f.holderUnknown(): // a broker that runs has it already
+	case m.AvailableBytes > 0 && want > m.AvailableBytes && f.Directory.Holder == "" && !f.holderUnknown() && !f.mayBeNamedBroker(): // a broker that runs has it already
 		l.warn(check, fmt.Sprintf("%s, and %s are available now", seen, bytes(m.AvailableBytes)),
 			"the budget is allocated on demand and will compete with other processes", "stop other processes or lower the memory setting")
 	default:

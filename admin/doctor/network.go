@@ -42,6 +42,11 @@ func examineListener(f *Facts, l *list) {
 	case n.ListenFree == No && f.Directory.Holder != "" && !anotherListens(f):
 		l.ok(check, "%s and the data directory are both in use: a broker runs", at)
 	case f.holderUnknown(): // the broker itself may listen there
+	case f.mayBeNamedBroker():
+		l.ok(check, "%s is in use, as expected if the broker at %s runs here; pass its settings to check them too", at, f.Broker.Asked)
+	case n.ListenFree == No && f.Broker.Refusal == "" && f.Broker.Asked == orElse(f.Config.Advertised, at):
+		l.fail(check, "cannot listen on "+at+": "+n.ListenError+", and a broker responds at "+f.Broker.Asked, "another broker does not start with these settings",
+			"to check the running broker, pass its settings (--config, --data-dir), or only --brokers; to start another, choose a free address with --kafka-addr, or stop that process (ss -ltnp)")
 	case n.ListenFree == No:
 		l.fail(check, "cannot listen on "+at+": "+n.ListenError, "the broker does not start",
 			"stop the process that listens there (ss -ltnp), or choose another address with --kafka-addr")

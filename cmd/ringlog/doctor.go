@@ -122,6 +122,7 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 	subject := "the configuration and " + cmp.Or(flags.named["data-dir"].text, "its data directories") // loading reads their identity
 	if e.step(ctx, "config", subject, func(*doctor.Facts) { config, fault = flags.config(app.environ) }) {
 		owner := e.examineConfigured(ctx, &config, fault)
+		e.facts.Broker.WithoutSettings = named && e.node == nil && !flags.given()
 		e.publish(storageChecks...)
 		app.examineRunning(ctx, e, &config, owner, named)
 	}

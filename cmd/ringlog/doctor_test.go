@@ -125,3 +125,29 @@ func TestDoctorSaysWhatToDo(t *testing.T) {
 		t.Errorf("exit code %d\n%s%s", code, output, complaint)
 	}
 }
+
+// The variable stands in for the default address, which a test cannot take.
+func TestDoctorDoesNotBlameTheNamedBrokerForItsPort(t *testing.T) {
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	environ := []string{"RINGLOG_KAFKA_ADDR=" + broker.Address, "RINGLOG_DATA_DIR=" + t.TempDir(), "RINGLOG_ADMIN_ADDR=off"}
+	for _, c := range []struct {
+		flags []string
+		level doctor.Level
+		words string
+	}{
+		{[]string{"-b", broker.Address}, doctor.OK, "as expected"},
+		{[]string{"-b", broker.Address, "--data-dir", t.TempDir()}, doctor.Error, "a broker responds"},
+		{nil, doctor.Error, "a broker responds"},
+	} {
+		var output, complaint strings.Builder
+		env := environment{output: &output, errorOutput: &complaint, environ: environ, variable: func(string) string { return "" }}
+		run(t.Context(), env, append([]string{"doctor", "--json"}, c.flags...))
+		var report doctorReport
+		if err := json.Unmarshal([]byte(output.String()), &report); err != nil {
+			t.Fatalf("%v: %s", err, &complaint)
+		}
+		if f := finding(t, report, "listener"); f.Level != c.level || !strings.Contains(f.Seen, c.words) {
+			t.Errorf("%v: %+v", c.flags, f)
+		}
+	}
+}
