@@ -31,7 +31,7 @@ func SupersededBy(name string, sources map[string]ConfigSource) (winner ConfigSy
 // configs are the dynamic settings of the broker, or of all brokers, before the changes.
 func SupersededChange(configs map[string]string, changes []ConfigChange) (name, winner string, found bool) {
 	sources := map[string]ConfigSource{}
-	for name := range configs {
+	for _, name := range sortedKeys(configs) {
 		sources[name] = ConfigSourceBrokerDynamic
 	}
 	for _, change := range changes {
