@@ -259,7 +259,7 @@ func (a accessRig) testPermissions() {
 
 	a.logIn(a.s.ui(""), "ops")
 	const quota, setting = "user=x&key=producer_byte_rate", "broker=1&name=log.retention.ms"
-	for page, parameters := range map[string]string{"set-quota": quota + "&value=1", "delete-quota": quota, "set-broker-config": setting + "&value=1",
+	for page, parameters := range map[string]string{"set-quota": quota + "&value=1", "delete-quota": quota, "set-broker-config": setting + "&value=1d",
 		"reset-broker-config": setting, "delete-group": "group=g&confirm=g"} {
 		a.expectStatus(403, page, parameters)
 	}
