@@ -12,6 +12,8 @@ import (
 	"time"
 )
 
+const needsPIDNamespace = "cannot create a PID namespace; runs as root"
+
 // containerVariable has the root of the image in the process that stands for a container.
 const containerVariable = "RINGLOG_TEST_STOP_CONTAINER"
 
@@ -46,7 +48,7 @@ func TestStopSocketServesOnlyItsOwnPIDNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := container.Start(); err != nil {
-		t.Skipf("cannot create a PID namespace: %v; run the test as root", err)
+		t.Skip(needsPIDNamespace)
 	}
 	defer func() {
 		_ = input.Close()
