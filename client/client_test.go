@@ -120,6 +120,8 @@ func seek(f *fixture) {
 func rejections(f *fixture) {
 	f.wantErr(f.CreateTopic(f.ctx, f.topic, client.TopicConfig{}), client.ErrTopicExists)
 	f.wantErr(f.CreateTopic(f.ctx, "bad", client.TopicConfig{Configs: map[string]string{"no": "1"}}), client.ErrInvalidRequest)
+	f.wantErr(f.CreateTopic(f.ctx, "brief", client.TopicConfig{Configs: map[string]string{"retention.ms": "7"}}), client.ErrInvalidRequest)
+	f.check(f.CreateTopic(f.ctx, "week", client.TopicConfig{Configs: map[string]string{"retention.ms": "7d"}}))
 	p := f.producer(client.ProducerConfig{ManualPartition: true, BatchBytes: 1})
 	for i, bad := range []struct {
 		client.Record

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"ringlog/internal/base/units"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -22,7 +23,8 @@ var ErrDeletionDisabled error = wire.CodeDeletionDisabled
 type TopicConfig struct {
 	Partitions        int32
 	ReplicationFactor int16
-	// Configs are topic settings by their Kafka names, such as "retention.ms".
+	// Configs are topic settings by their Kafka names, such as "retention.ms". A value may have a unit, as in "7d", and a
+	// very short retention needs one.
 	Configs map[string]string
 }
 
@@ -37,7 +39,11 @@ func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfi
 		if len(value) > wire.StringBytesMax {
 			return fmt.Errorf("%w: value of %s", ErrTooLarge, key)
 		}
-		request.Configs = append(request.Configs, wire.Config{Name: key, Value: value})
+		plain, err := units.EnteredSetting(key, value)
+		if err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrInvalidRequest, key, err)
+		}
+		request.Configs = append(request.Configs, wire.Config{Name: key, Value: plain})
 	}
 	return c.createTopic(ctx, request)
 }

@@ -128,7 +128,7 @@ type Page struct {
 type TopicConfig struct {
 	Partitions        int32
 	ReplicationFactor int16
-	// Configs are topic settings such as retention.ms.
+	// Configs are topic settings such as retention.ms. A value may have a unit, as in "7d", and a very short retention needs one.
 	Configs map[string]string
 }
 

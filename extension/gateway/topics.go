@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"ringlog/broker"
@@ -12,6 +11,7 @@ import (
 	"ringlog/frontend/security"
 	"ringlog/frontend/topicadmin"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
 
@@ -56,7 +56,14 @@ func (s *session) CreateTopic(ctx context.Context, name string, config extension
 		if config.Partitions < 0 || config.ReplicationFactor < 0 {
 			return fail(extension.ErrInvalid, "the partition count and the replication factor must not be negative")
 		}
-		spec := broker.TopicSpec{Name: name, Partitions: cmp.Or(config.Partitions, -1), ReplicationFactor: cmp.Or(config.ReplicationFactor, -1), Configs: maps.Clone(config.Configs)}
+		spec := broker.TopicSpec{Name: name, Partitions: cmp.Or(config.Partitions, -1), ReplicationFactor: cmp.Or(config.ReplicationFactor, -1), Configs: map[string]string{}}
+		for setting, entered := range config.Configs {
+			value, err := units.EnteredSetting(setting, entered)
+			if err != nil {
+				return fail(extension.ErrInvalid, "%.64s: %.256v", setting, err)
+			}
+			spec.Configs[setting] = value
+		}
 		err := s.mutations().Create(ctx, false, spec)[0].Err
 		if errors.Is(err, security.ErrTopicDenied) {
 			return fail(extension.ErrDenied, "creating topic %.249q is not allowed", name)

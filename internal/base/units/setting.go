@@ -58,7 +58,7 @@ var (
 	retentionSizes = []string{"retention.bytes", "log.retention.bytes"}
 )
 
-// EnteredSetting is Setting for a value that a user enters in a command or the console. It also rejects a retention
+// EnteredSetting is Setting for a value that a user enters on any interface but Kafka's. It also rejects a retention
 // without a unit that is so small that the unit must have been forgotten. A size of 1 passes: it is the usual way to keep
 // only the active segment, which by default holds the 1 GiB that may be meant.
 func EnteredSetting(name, value string) (string, error) {

@@ -77,7 +77,7 @@ func TestHTTPRecordsAndMetadata(t *testing.T) {
 func TestBadHTTPRequestsStoreNothing(t *testing.T) {
 	t.Parallel()
 	f := start(t, "ringlog.http.body.max.bytes=100000|auto.create.topics.enable=false")
-	f.expect("201", "POST /v1/topics", `{"name":"t","partitions":2,"configs":{"max.message.bytes":1000,"cleanup.policy":"compact"}}`)
+	f.expect("201", "POST /v1/topics", `{"name":"t","partitions":2,"configs":{"max.message.bytes":1000,"cleanup.policy":"compact","retention.ms":"7d"}}`)
 	invalid, tooLarge := failure(400, "invalid"), failure(413, "too_large")
 	// The good records go to both partitions and fill several batches.
 	good := strings.Repeat(`{"key":"a","value":"`+strings.Repeat("v", 600)+`"}{"key":"d","value":"v"}`, 2)
@@ -121,7 +121,7 @@ func TestBadHTTPRequestsStoreNothing(t *testing.T) {
 		f.expect(invalid, request, good, ndjson)
 	}
 	for _, body := range []string{``, `{"name":"u","partition":3}`, `{"name":"u","partitions":"3"}`, `{"name":"u","partitions":-1}`, `{"name":"u","replication_factor":3}`,
-		`{"name":"u","configs":{"retention.ms":"soon"}}`, `{"name":"u"} {}`, `{"name":"__consumer_offsets"}`} {
+		`{"name":"u","configs":{"retention.ms":"soon"}}`, `{"name":"u","configs":{"retention.ms":7}}`, `{"name":"u"} {}`, `{"name":"__consumer_offsets"}`} {
 		f.expect(invalid, "POST /v1/topics", body)
 	}
 	for _, body := range []string{`{}`, `{"offsets":[{"offset":1}]}`, `{"offsets":[{"partition":0}]}`, `{"offsets":[{"partition":0,"offset":-1}]}`} {
