@@ -35,6 +35,7 @@ var withoutCode = map[string]string{
 	"meta.ErrRecoveredAlready":     "only cluster recover returns it, offline",
 	"meta.ErrNotMember":            "only cluster recover returns it, offline",
 	"meta.ErrStaleRemoteStore":     "the broker repeats the command until the request times out",
+	"meta.ErrUnknownUser":          "only the console replaces a password on that condition",
 	"meta.ErrNotFormatted":         "a broker serves nobody before its cluster is formatted",
 	"meta.ErrAlreadyFormatted":     "answers the start of a broker only",
 	"meta.ErrEpochsExhausted":      "answers the start of a broker only",
