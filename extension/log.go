@@ -51,6 +51,7 @@ type Log interface {
 	Partitions(ctx context.Context, topic string) ([]Partition, error)
 
 	// Commit stores the offsets at which a group continues. It fails with ErrConflict while the group has members.
+	// If a leader reports that an offset is past the end of its log, it fails with ErrOutOfRange and stores nothing.
 	Commit(ctx context.Context, group, topic string, positions ...Position) error
 	// Committed returns a group's offsets for those partitions of a topic that have one.
 	Committed(ctx context.Context, group, topic string) ([]Position, error)

@@ -42,6 +42,9 @@ func (s *session) Commit(ctx context.Context, groupID, name string, positions ..
 			}
 			seen[p.Partition] = true
 		}
+		if err := s.g.checkEnds(ctx, topic, positions); err != nil {
+			return err
+		}
 		_, err = s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{Group: groupID, Topic: topic.ID, Positions: positions})
 		if err != nil && errors.Is(translate(err), extension.ErrConflict) {
 			return fail(extension.ErrConflict, "cannot commit for group %.256q, which has active members or is of another type: %s", groupID, translate(err).Message)

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -22,15 +23,18 @@ type offsetRequest struct {
 type offsetResult struct {
 	Offset int64
 	End    int64 // the last stable offset; not set by a trim
-	// HighWatermark and Blocker are set if a transaction is open. Releases up to 0.9.0 omit them.
-	HighWatermark int64           `json:",omitempty"`
+	// Blocker is set if a transaction is open. Releases up to 0.9.0 omit it and HighWatermark.
+	HighWatermark *int64          `json:",omitempty"`
 	Blocker       *logend.Blocker `json:",omitempty"`
 }
+
+// logEnd is the end of the partition as package logend defines it.
+func (r offsetResult) logEnd() int64 { return max(r.End, *cmp.Or(r.HighWatermark, &r.End)) }
 
 // Offsets implements extension.Log.
 func (s *session) Offsets(ctx context.Context, name string, partition int32) (start, end int64, err error) {
 	result, err := s.bounds(ctx, name, partition)
-	end = max(result.End, result.HighWatermark)
+	end = result.logEnd()
 	var wait logend.Wait
 	for err == nil && result.End < end {
 		if err := result.overdue(&wait); err != nil {
@@ -40,7 +44,7 @@ func (s *session) Offsets(ctx context.Context, name string, partition int32) (st
 			return 0, 0, err
 		}
 		result, err = s.bounds(ctx, name, partition)
-		end = min(end, max(result.End, result.HighWatermark)) // the topic may have been created again
+		end = min(end, result.logEnd()) // the topic may have been created again
 	}
 	return min(result.Offset, end), end, err
 }
@@ -74,7 +78,7 @@ func (s *session) Trim(ctx context.Context, name string, partition int32, offset
 
 // atLeader runs call on the leader of a partition, if the client may use the topic for op.
 func (s *session) atLeader(ctx context.Context, api apistats.API, op meta.Operation, call operation[offsetRequest, offsetResult], name string, partition int32, at int64) (offsetResult, error) {
-	var response message[offsetResult]
+	var result offsetResult
 	err := s.do(ctx, api, operationTimeout, func(ctx context.Context) error {
 		topic, err := s.topic(op, name)
 		if err != nil {
@@ -83,13 +87,21 @@ func (s *session) atLeader(ctx context.Context, api apistats.API, op meta.Operat
 		if err := checkPartition(topic, partition); err != nil {
 			return err
 		}
-		return s.g.retry(ctx, func() error {
-			now, err := s.g.current(topic)
-			if err == nil {
-				response, err = call.call(ctx, now.Partitions[partition].Leader, message[offsetRequest]{Body: offsetRequest{topic.ID, partition, at}})
-			}
-			return err
-		})
+		result, err = s.g.askLeader(ctx, call, topic, partition, at)
+		return err
+	})
+	return result, err
+}
+
+// askLeader follows changes of the leader until ctx ends.
+func (g *Gateway) askLeader(ctx context.Context, call operation[offsetRequest, offsetResult], topic *broker.Topic, partition int32, at int64) (offsetResult, error) {
+	var response message[offsetResult]
+	err := g.retry(ctx, func() error {
+		now, err := g.current(topic)
+		if err == nil {
+			response, err = call.call(ctx, now.Partitions[partition].Leader, message[offsetRequest]{Body: offsetRequest{topic.ID, partition, at}})
+		}
+		return err
 	})
 	return response.Body, err
 }
@@ -114,9 +126,9 @@ func (g *Gateway) serveList(ctx context.Context, request message[offsetRequest])
 	if found.Offset < 0 {
 		found = end
 	}
-	response.Body = offsetResult{Offset: found.Offset, End: max(end.Offset, found.Offset)}
+	response.Body = offsetResult{Offset: found.Offset, End: max(end.Offset, found.Offset), HighWatermark: &watermark.Offset}
 	if end.Offset < watermark.Offset {
-		response.Body.HighWatermark, response.Body.Blocker = watermark.Offset, new(g.Broker.Blocker(topic, q.Partition, end.Offset))
+		response.Body.Blocker = new(g.Broker.Blocker(topic, q.Partition, end.Offset))
 	}
 	return response, err
 }

@@ -116,6 +116,7 @@ paths:
     post:
       operationId: commitOffsets
       summary: Commit the offsets at which a group without active members continues
+      description: An offset past the end of its partition gives status 416, and nothing is committed.
       parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
       responses:

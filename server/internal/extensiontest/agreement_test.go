@@ -166,6 +166,7 @@ func testFrontendsAgree(t *testing.T, c *cluster) {
 		body := fmt.Sprintf(`{"offsets":[{"partition":0,"offset":%d}]}`, i+1)
 		c.url = "http://" + n.http
 		c.expect("200", "POST"+offsets, body, basic("admin", password))
+		c.expect("416", "POST"+offsets, `{"offsets":[{"partition":0,"offset":1000000}]}`, basic("admin", password))
 		c.url = "http://" + c.nodes[2-i].http
 		c.expect("200 "+body, "GET"+offsets, "", basic("admin", password))
 	}

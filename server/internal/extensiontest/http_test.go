@@ -64,7 +64,9 @@ func TestHTTPRecordsAndMetadata(t *testing.T) {
 
 	const offsets = " /v1/groups/a%2Fb/topics/t/offsets"
 	f.expect(`200 {"offsets":[]}`, "GET"+offsets, "")
+	f.expect(stored(5), "POST"+offsets, `{"offsets":[{"partition":0,"offset":5}]}`)
 	f.expect(stored(3), "POST"+offsets, `{"offsets":[{"partition":0,"offset":3}]}`)
+	f.expect(failure(416, "out_of_range"), "POST"+offsets, `{"offsets":[{"partition":0,"offset":6}]}`)
 	f.expect(stored(3), "GET"+offsets, "")
 	member := f.kafka(kgo.ConsumerGroup("a/b"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 	if next := member.PollRecords(f.ctx, 1).Records()[0]; next.Offset != 3 {
