@@ -155,7 +155,7 @@ func TestImageKeepsLoopbackOfAnotherFile(t *testing.T) {
 }
 
 func TestImageReadsMountedFile(t *testing.T) {
-	const text = "=log.dirs=ROOT/tmp/a\nnum.partitions=2\nlog.retention.ms=5"
+	const text = "=log.dirs=ROOT/tmp/a\nnum.partitions=2\nlog.retention.ms=5ms"
 	for _, file := range mountedFiles {
 		got := describeImage(t, newImage(t, "", file+text), "KAFKA_NUM_PARTITIONS=3")
 		requireParts(t, got, "dir=/tmp/a listeners=PLAINTEXT://0.0.0.0:9092 ", "map[log.retention.ms:5 num.partitions:3]")

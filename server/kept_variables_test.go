@@ -22,8 +22,8 @@ func TestReplacedMetadataDiskKeepsTheChoiceAboutVariables(t *testing.T) {
 		mustSucceed(t, errors.Join(err, nodedir.ReplaceFile(dir, name, regexp.MustCompile("environment=.*\n").ReplaceAllString(text, ""))))
 	}
 	replace := func() { mustSucceed(t, errors.Join(os.RemoveAll(a), os.Mkdir(a, 0o700), MarkDiskReplaced(a))) }
-	inFile := Sources{Environment: []string{"KAFKA_LOG_RETENTION_MS=1"}, Overrides: []string{dirs}}
-	inVariable := Sources{Environment: []string{"KAFKA_LOG_RETENTION_MS=1", "KAFKA_LOG_DIRS=" + a + "," + b}}
+	inFile := Sources{Environment: []string{"KAFKA_LOG_RETENTION_MS=1ms"}, Overrides: []string{dirs}}
+	inVariable := Sources{Environment: []string{"KAFKA_LOG_RETENTION_MS=1ms", "KAFKA_LOG_DIRS=" + a + "," + b}}
 	file := filepath.Join(root, "broker.properties")
 	mustSucceed(t, os.WriteFile(file, []byte(dirs+"\n"), 0o600))
 	stray := Sources{File: file, Environment: []string{"KAFKA_LOG_DIRS=" + filepath.Join(root, "empty")}}

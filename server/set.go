@@ -69,7 +69,7 @@ func (c *Config) set(name, value string) error {
 	if setting.Name == "data-dir" {
 		return inSetting(name, c.setDataDirs(value, strings.HasPrefix(variableName(name), "LOG_")))
 	}
-	if value, err = units.Setting(setting.Name, strings.TrimSpace(value)); err != nil && slices.Contains(toleratedSettings, setting.Name) {
+	if value, err = units.EnteredSetting(setting.Name, strings.TrimSpace(value)); err != nil && slices.Contains(toleratedSettings, setting.Name) {
 		c.noteInvalid(setting.Name, "its unit is not understood")
 		return nil
 	} else if err != nil {

@@ -110,7 +110,7 @@ func TestEnvironmentVariables(t *testing.T) {
 
 func TestVariablesKeepTheDataOfAnUpgradedBroker(t *testing.T) {
 	t.Chdir(t.TempDir())
-	const risky = "KAFKA_LOG_RETENTION_MS=1 KAFKA_LOG_RETENTION_BYTES=1 KAFKA_LOG_CLEANUP_POLICY=compact KAFKA_NUM_PARTITIONS=6"
+	const risky = "KAFKA_LOG_RETENTION_MS=1ms KAFKA_LOG_RETENTION_BYTES=1 KAFKA_LOG_CLEANUP_POLICY=compact KAFKA_NUM_PARTITIONS=6"
 	stop(t, start(t, testConfig(t, "data")))
 	requireParts(t, loadSources(t, "", "", risky), "log.retention.ms:1 ")
 
@@ -124,7 +124,7 @@ func TestVariablesKeepTheDataOfAnUpgradedBroker(t *testing.T) {
 	for _, name := range []string{"KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS", "RINGLOG_NATIVE_ADDR", "RINGLOG_ADMIN_ADDR"} {
 		requireParts(t, loadSources(t, "", "", name+"=PLAINTEXT://:9000"), "listeners=127.0.0.1:9092", name+" could abandon, delete or expose")
 	}
-	requireParts(t, loadSources(t, "", "", risky, "log.retention.ms=5"), "log.retention.ms:5 ")
+	requireParts(t, loadSources(t, "", "", risky, "log.retention.ms=5ms"), "log.retention.ms:5 ")
 	requireParts(t, loadSources(t, "a.toml", `data-dir = "other"`, risky+" RINGLOG_DATA_DIR=data"), `dir="data"`, "map[num.partitions:6]")
 }
 
@@ -167,6 +167,26 @@ offsets.topic.num.partitions=1
 		}
 		if found := admin.FindGroupCoordinators(t.Context(), "g")["g"]; found.Host != host || found.Port != int32(bound.port) {
 			t.Errorf("coordinator through %s: %+v", bound, found)
+		}
+	}
+}
+
+func TestShortRetentionNeedsAUnitInEverySource(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"log.retention.ms", "log.retention.bytes", "log.cleaner.delete.retention.ms", "ringlog.salvage.retention.ms"} {
+		variable := "RINGLOG_" + variableName(name) + "=7"
+		if strings.HasPrefix(name, "log.") {
+			variable = "KAFKA_" + variableName(name) + "=7"
+		}
+		for file, text := range map[string]string{"server.properties": name + "=7", "ringlog.toml": name + " = 7"} {
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, sources := range []Sources{{File: "server.properties"}, {File: "ringlog.toml"}, {Environment: []string{variable}}, {Overrides: []string{name + "=7"}}} {
+			if _, err := sources.Load(); err == nil || !strings.Contains(err.Error(), "7 needs a unit") {
+				t.Errorf("%s in %+v: %v", name, sources, err)
+			}
 		}
 	}
 }

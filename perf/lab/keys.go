@@ -102,13 +102,16 @@ func store[T int64 | float64 | bool | string](field reflect.Value, parse func(st
 	return err
 }
 
-// topicSetting converts the unit in name=value, since brokers take plain numbers.
+// topicSetting converts the unit in name=value. A very short retention keeps it, so that the workload can be read again.
 func topicSetting(text string) (string, error) {
 	name, value, found := strings.Cut(text, "=")
 	if !found {
 		return text, nil // Workload.rules reports it
 	}
-	name = strings.TrimSpace(name)
-	value, err := units.Setting(name, strings.TrimSpace(value))
+	name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+	plain, err := units.EnteredSetting(name, value)
+	if _, needsUnit := units.EnteredSetting(name, plain); needsUnit == nil {
+		value = plain
+	}
 	return name + "=" + value, err
 }

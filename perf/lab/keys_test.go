@@ -24,10 +24,21 @@ func TestKeysTakeUnitsAndAnyCase(t *testing.T) {
 func TestAmbiguousKeysNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
 		"rate = 200.000": "thousands", `rates = "1,5k"`: "decimal comma", `record_bytes = "1.024"`: "thousands",
+		`topic_config = "retention.ms=7"`: "needs a unit", `topic_config = ["retention.bytes=10"]`: "needs a unit",
 		"rate = [1, 2]": "one value", "warm_up = '1s'\nwarm-up = '2s'": "already set at w.toml:1",
 	} {
 		if _, err := parse("w.toml", []byte(text), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestShortRetentionCanBeReadAgain(t *testing.T) {
+	w, err := parse("w.toml", []byte(`topic_config = "retention.ms=7ms"`), nil)
+	if err == nil {
+		w, err = parse("shown.toml", []byte(w.TOML()), nil)
+	}
+	if err != nil || *w.topicConfigs()["retention.ms"] != "7" {
+		t.Errorf("got %v, %v", w.TopicConfig, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/reqtimeout"
+	"ringlog/internal/base/units"
 	"ringlog/perf"
 	"ringlog/perf/watchdog"
 )
@@ -94,6 +95,7 @@ func (w Workload) topicConfigs() map[string]*string {
 	}
 	for _, entry := range w.TopicConfig {
 		name, value, _ := strings.Cut(entry, "=")
+		value, _ = units.Setting(name, value) // topicSetting has checked it
 		configs[name] = &value
 	}
 	return configs

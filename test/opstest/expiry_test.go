@@ -150,7 +150,7 @@ func TestShortestStaticRetentionDoesNotWin(t *testing.T) {
 	s.commitGroups()
 	must(t, s.Stop())
 	s.setClock(2*day, s.Nodes...)
-	s.Nodes[2].Argv = append(s.Nodes[2].Argv, "--set", "log.retention.ms=1", "--set", "log.retention.bytes=1", "--set", "offsets.retention.minutes=1")
+	s.Nodes[2].Argv = append(s.Nodes[2].Argv, "--set", "log.retention.ms=1ms", "--set", "log.retention.bytes=1", "--set", "offsets.retention.minutes=1")
 	must(t, s.Start(t.Context()))
 	s.awaitPreferredLeaders()
 	s.awaitRetention("canary")

@@ -387,7 +387,7 @@ func (g *generator) clock() {
 }
 
 func (g *generator) setting() {
-	g.offline(step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "log.retention.ms=1", "log.retention.ms=1", "log.retention.bytes=1", "shards=4",
+	g.offline(step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "log.retention.ms=1ms", "log.retention.ms=1ms", "log.retention.bytes=1", "shards=4",
 		"ringlog.journal.bytes=0", "log.flush.interval.messages=1000", "min.insync.replicas=1", fullDisk)})
 }
 
