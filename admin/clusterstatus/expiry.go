@@ -46,7 +46,7 @@ func (s *Status) ResumeExpiry(ctx context.Context, client *kgo.Client, timeout t
 			continue
 		}
 		b.Resumed, s.Brokers[i].facts.Expiry = true, nil // decoding would keep the fields that are now omitted
-		s.Brokers[i].readFacts(ctx, client.Broker(int(b.Broker)))
+		s.Brokers[i].readFacts(ctx, &timedBroker{broker: client.Broker(int(b.Broker)), timeout: timeout})
 		b.Expiry = s.Brokers[i].facts.Expiry
 	}
 	return brokers

@@ -37,10 +37,13 @@ func askFacts(ctx context.Context, broker kmsg.Requestor, facts *health.Broker) 
 }
 
 // readFacts asks a broker about itself. Kafka and older releases disclose only their disks.
-func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
+func (b *Broker) readFacts(ctx context.Context, broker *timedBroker) {
 	complete := askFacts(ctx, broker, &b.facts)
 	kafka := b.SupportedLevel == 1 && b.Version == "" // or a release without feature levels; level 0 is no response
 	b.facts.Partial = !complete && !kafka
+	if broker.timedOut {
+		b.facts.Partial, b.facts.Timeout = true, broker.timeout
+	}
 	if b.Disks, _ = disks.Describe(ctx, broker, b.ID, false); complete {
 		return
 	}

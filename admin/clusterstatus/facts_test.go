@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -23,7 +24,7 @@ func TestBrokerThatStopsRespondingHasUnknownHealth(t *testing.T) {
 	cancel()
 	for level, partial := range map[int16]bool{0: true, 1: false, 3: true} {
 		b := Broker{SupportedLevel: level}
-		if b.readFacts(ended, client.SeedBrokers()[0]); b.facts.Partial != partial {
+		if b.readFacts(ended, &timedBroker{broker: client.SeedBrokers()[0], timeout: time.Hour}); b.facts.Partial != partial {
 			t.Errorf("level %d: partial %t", level, b.facts.Partial)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/health"
@@ -14,7 +13,7 @@ import (
 )
 
 // readSettings leaves the settings unknown if the broker does not disclose them.
-func (b *Broker) readSettings(ctx context.Context, broker *kgo.Broker) {
+func (b *Broker) readSettings(ctx context.Context, broker kmsg.Requestor) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(b.ID)}}
 	if response, err := request.RequestWith(ctx, broker); err == nil && len(response.Resources) == 1 {

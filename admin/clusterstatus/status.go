@@ -77,6 +77,8 @@ type Broker struct {
 	finalizedLevel int16
 	facts          health.Broker
 	standalone     bool
+	// firstResponse is how long it took to connect, log in and get a response.
+	firstResponse time.Duration
 }
 
 // Partition is a partition that lacks a leader or an in-sync replica.
@@ -92,7 +94,7 @@ type Partition struct {
 	replication adminwire.Replication
 }
 
-// Fetch asks the first seed broker that responds, then gives each broker timeout to respond itself. That seed may
+// Fetch asks the first seed broker that responds, then each broker itself, with timeout for each request. That seed may
 // be cut off or have a hung disk, so if there are several, the view of a broker that knows better replaces its view.
 func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Status, error) {
 	seeds := client.SeedBrokers()
@@ -139,14 +141,13 @@ func fetchFrom(ctx context.Context, client *kgo.Client, sources []*kgo.Broker, t
 		s.describe(b.NodeID, b.Host, b.Port, b.Rack).State = Up
 	}
 	s.probe(ctx, client, timeout)
-	details, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	s.addFenced(details, source)
-	s.addQuorum(details, source)
+	details := &timedBroker{broker: source, timeout: timeout}
+	s.addFenced(ctx, details)
+	s.addQuorum(ctx, details)
 	s.addPartitions(metadata.Topics) // needs the quorum's leader
 	s.addLevels()
-	mirrors, _ := mirror.Send(details, source, mirror.Request{Op: mirror.OpStatus}) // fails where the brokers' facts are partial
-	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors), Waits: s.fetchWaits(details, client)}, metadata.Topics...)
+	mirrors, _ := mirror.Send(ctx, details, mirror.Request{Op: mirror.OpStatus}) // fails where the brokers' facts are partial
+	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors), Waits: s.fetchWaits(ctx, client, timeout)}, metadata.Topics...)
 	return s, ctx.Err()
 }
 
@@ -231,12 +232,10 @@ func (s *Status) offline(p kmsg.MetadataResponseTopicPartition) bool {
 }
 
 func (s *Status) probe(ctx context.Context, client *kgo.Client, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	var probes sync.WaitGroup
 	for _, b := range s.Brokers {
 		probes.Go(func() {
-			if b.State == Up && !b.responds(ctx, client) {
+			if b.State == Up && !b.responds(ctx, client, timeout) {
 				b.State = Unreachable
 			}
 		})
@@ -250,23 +249,25 @@ func connectTo(ctx context.Context, like *kgo.Client, address string) (*kgo.Clie
 	return kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.WithContext(ctx), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 }
 
-func (b *Broker) responds(ctx context.Context, like *kgo.Client) bool {
+func (b *Broker) responds(ctx context.Context, like *kgo.Client, timeout time.Duration) bool {
 	client, err := connectTo(ctx, like, b.Address)
 	if err != nil {
 		return false
 	}
 	defer client.Close()
-	if client.Ping(ctx) != nil {
+	broker, started := &timedBroker{broker: client.SeedBrokers()[0], timeout: timeout}, time.Now()
+	if _, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, broker); err != nil {
 		return false
 	}
-	b.readVersions(ctx, client.SeedBrokers()[0])
-	b.readSettings(ctx, client.SeedBrokers()[0])
-	b.readFacts(ctx, client.SeedBrokers()[0])
+	b.firstResponse = time.Since(started)
+	b.readVersions(ctx, broker)
+	b.readSettings(ctx, broker)
+	b.readFacts(ctx, broker)
 	return true
 }
 
 // addFenced and addQuorum add detail that older or quorum-less clusters do not give.
-func (s *Status) addFenced(ctx context.Context, source *kgo.Broker) {
+func (s *Status) addFenced(ctx context.Context, source kmsg.Requestor) {
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeFencedBrokers = true
 	if response, err := request.RequestWith(ctx, source); err == nil {
@@ -292,7 +293,7 @@ func Controllers(ctx context.Context, source kmsg.Requestor) []adminwire.Control
 	return adminwire.ReadRoles(response.UnknownTags.Each).Controllers
 }
 
-func (s *Status) addQuorum(ctx context.Context, source *kgo.Broker) {
+func (s *Status) addQuorum(ctx context.Context, source kmsg.Requestor) {
 	response, err := describeQuorum(ctx, source)
 	if err != nil || len(response.Topics) == 0 || len(response.Topics[0].Partitions) == 0 {
 		return

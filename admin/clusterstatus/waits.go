@@ -12,16 +12,23 @@ import (
 	"ringlog/internal/adminwire"
 )
 
-// waitReportTimeout bounds the delay that a seed on a dead host adds to a status.
-const waitReportTimeout = time.Second
+// waitReportTimeout bounds the delay that a seed on a dead host adds to a status. It grows with the time that the
+// brokers which serve have taken to respond.
+func (s *Status) waitReportTimeout() time.Duration {
+	timeout := time.Second
+	for _, b := range s.Brokers {
+		timeout = max(timeout, 2*b.firstResponse)
+	}
+	return timeout
+}
 
 // fetchWaits asks the seeds that do not serve why their startup waits. It does not dial the registered address of a fenced
 // broker, which may belong to another host by now.
-func (s *Status) fetchWaits(ctx context.Context, like *kgo.Client) []adminwire.StartupWait {
+func (s *Status) fetchWaits(ctx context.Context, like *kgo.Client, timeout time.Duration) []adminwire.StartupWait {
 	if len(s.absent()) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, waitReportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, min(s.waitReportTimeout(), timeout))
 	defer cancel()
 	seeds, _ := like.OptValue(kgo.SeedBrokers).([]string)
 	responses := make([]health.Broker, len(seeds))

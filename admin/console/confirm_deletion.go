@@ -29,6 +29,8 @@ func (c *Console) confirmDeletion(p *page, r *request, accepted, remedy string) 
 	}
 	var losses []retention.Loss
 	err := c.withClient(r.ctx, c.operator(r), func(ctx context.Context, client *kgo.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout/2) // leaves time for the change
+		defer cancel()
 		losses = retention.Check(ctx, client, change)
 		return nil
 	})

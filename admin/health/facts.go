@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/internal/adminwire"
 	"ringlog/internal/base/limits"
@@ -40,6 +41,8 @@ type Broker struct {
 	LastCopies int `json:"-"`
 	// Partial says that the broker did not send this structure, so that a zero field may mean unknown.
 	Partial bool `json:"-"`
+	// Timeout is the one that a request exceeded, if that is the cause of Partial.
+	Timeout time.Duration `json:"-"`
 	// PartitionCount is that of the whole cluster.
 	PartitionCount int `json:"partition_count,omitempty"`
 	// Failure is why /healthz fails.

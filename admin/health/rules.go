@@ -188,7 +188,13 @@ var Rules = []Rule{
 			return []string{when(f.Unchecked > 0, "%d more partitions were not checked", f.Unchecked)}
 		},
 		broker: func(_ *Facts, b *Broker) string {
+			if b.Timeout > 0 {
+				return when(b.Down == "", "did not report its health within %v", b.Timeout)
+			}
 			return when(b.Partial && b.Down == "", "reports only part of its health")
+		},
+		remedyFor: func(about subject) string {
+			return when(about.broker != nil && about.broker.Timeout > 0, "The broker or the link to it is slow. Repeat the command with a longer `--timeout`, or run `ringlog doctor` on its host.")
 		},
 		remedy: "Ask as a user with Describe on the cluster and all topics, and look for older releases with `ringlog cluster upgrade status`."},
 }

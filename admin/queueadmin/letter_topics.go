@@ -5,26 +5,25 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/meta"
 )
 
 const (
 	queuesAtOnce   = 8
 	queuesNamedMax = 5
-	warningTimeout = 5 * time.Second
 )
 
 // WarnOfDeletion says what the deletion of topics would do to the queues that have jobs in them or write dead letters
-// to them. It knows only the queues that the user may describe. It ignores failures and gives up after warningTimeout,
+// to them. It knows only the queues that the user may describe. It ignores failures and gives up after the client's timeout,
 // so that a broker that is down does not prevent a deletion.
 func WarnOfDeletion(ctx context.Context, client *kgo.Client, topics ...string) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reqtimeout.Of(client))
 	defer cancel()
 	queues := describeBacklogs(ctx, client)
 	for _, topic := range topics {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/bulk"
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/base/retentiontag"
 )
 
@@ -29,7 +30,10 @@ const (
 	earliestLocal = -4
 )
 
-var errNoResponse = errors.New("the leader did not respond")
+var (
+	errOmitted = errors.New("the leader's response omits a partition")
+	errTimeout = errors.New("the request to the leader timed out")
+)
 
 // partition is what the leader reports of one log.
 type partition struct {
@@ -206,14 +210,25 @@ func listOffsets(ctx context.Context, client *kgo.Client, partitions []*partitio
 		fill(p, &asked)
 		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic, Partitions: []offsetRequest{asked}})
 		pending[place{p.topic, p.number}] = p
-		p.err = errNoResponse
+		p.err = errOmitted
 	}
 	if len(pending) == 0 {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, reqtimeout.Of(client)) // the client would add the request's own timeout
+	defer cancel()
 	for _, shard := range client.RequestSharded(ctx, request) {
 		response, responded := shard.Resp.(*kmsg.ListOffsetsResponse)
 		if !responded {
+			cause := shard.Err
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				cause = errTimeout
+			}
+			for _, topic := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+				for _, asked := range topic.Partitions {
+					pending[place{topic.Topic, asked.Partition}].err = cause
+				}
+			}
 			continue
 		}
 		for _, topic := range response.Topics {

@@ -11,21 +11,19 @@ package retention
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/meta"
 )
 
-const (
-	checkTimeout = 10 * time.Second
-	// topicsNamedMax is how many topics Describe lists.
-	topicsNamedMax = 10
-)
+// topicsNamedMax is how many topics Describe lists.
+const topicsNamedMax = 10
 
 // Change is a change to the settings of some topics or, without Topics, to the defaults of a broker or of meta.EveryBroker.
 type Change struct {
@@ -50,13 +48,11 @@ func (c Change) MayDelete() bool {
 	return slices.ContainsFunc(c.Settings, func(s meta.ConfigChange) bool { return deletingNames[s.Name] })
 }
 
-// Check returns the losses that a change would cause now, the largest first.
+// Check returns the losses that a change would cause now, the largest first. The client's timeout applies to each request.
 func Check(ctx context.Context, client *kgo.Client, change Change) []Loss {
 	if !change.MayDelete() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
 	resolve := stricterByTopic
 	if len(change.Topics) == 0 {
 		resolve = stricterByDefaults
@@ -87,6 +83,11 @@ func Describe(losses []Loss) []string {
 		return append(sentences, "This may permanently delete records.")
 	}
 	return append(sentences, fmt.Sprintf("This permanently deletes up to %s.", records(total)))
+}
+
+// TimedOut reports whether a longer timeout might have allowed the count.
+func (l Loss) TimedOut() bool {
+	return errors.Is(l.Err, errTimeout) || errors.Is(l.Err, os.ErrDeadlineExceeded)
 }
 
 // String describes the loss in a sentence.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/bulk"
+	"ringlog/internal/base/reqtimeout"
 )
 
 // Observer watches topics for Window. Client must not be consuming.
@@ -74,10 +75,8 @@ func (o Observer) check(listed kadm.ListedOffsets, err error) error {
 	return cmp.Or(err, listed.Error())
 }
 
-// idleMax ends a read whose last offsets hold no record, as after compaction.
-const idleMax = 5 * time.Second
-
-// read visits the records of spans of one topic.
+// read visits the records of spans of one topic. If the last offsets hold no record, as after compaction, it ends after
+// half of the client's timeout.
 func (o Observer) read(ctx context.Context, topic string, spans []span, visit func(*kgo.Record)) error {
 	starts, ends := map[int32]kgo.Offset{}, map[int32]int64{}
 	for _, s := range spans {
@@ -87,7 +86,7 @@ func (o Observer) read(ctx context.Context, topic string, spans []span, visit fu
 	}
 	o.Client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts})
 	for len(ends) > 0 {
-		idle, cancel := context.WithTimeout(ctx, idleMax)
+		idle, cancel := context.WithTimeout(ctx, reqtimeout.Of(o.Client)/2)
 		fetches := o.Client.PollFetches(idle)
 		expired := idle.Err() != nil
 		cancel()

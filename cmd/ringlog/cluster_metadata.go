@@ -115,7 +115,7 @@ func (app *application) heldStatus(ctx context.Context, cause error) (clustersta
 		return clusterstatus.Status{}, cause
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, min(app.timeout/2, dialTimeoutMax))
+	ctx, cancel := context.WithTimeout(ctx, app.timeout/2)
 	defer cancel()
 	status, held := clusterstatus.FetchHeld(ctx, client)
 	if !held {

@@ -32,7 +32,7 @@ func newClusterStatus(app *application) *cobra.Command {
 		client, err := app.connect(ctx)
 		if err == nil {
 			defer client.Close()
-			status, err = clusterstatus.AwaitStoreCheck(ctx, func() (clusterstatus.Status, error) { return clusterstatus.Fetch(ctx, client, app.timeout/2) })
+			status, err = clusterstatus.AwaitStoreCheck(ctx, func() (clusterstatus.Status, error) { return clusterstatus.Fetch(ctx, client, app.timeout) })
 		}
 		if err != nil {
 			status, err = app.heldStatus(ctx, err)

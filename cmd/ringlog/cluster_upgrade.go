@@ -37,7 +37,7 @@ func newClusterUpgrade(app *application) *cobra.Command {
 func (app *application) runsWithStatus(run func(context.Context, *kgo.Client, clusterstatus.Status) error) func(*cobra.Command, []string) error {
 	return app.runs(func(ctx context.Context, _ []string) error {
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, _ *kadm.Client) error {
-			status, err := clusterstatus.Fetch(ctx, client, app.timeout/4)
+			status, err := clusterstatus.Fetch(ctx, client, app.timeout)
 			if err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -49,6 +50,9 @@ func (app *application) confirmSettings(ctx context.Context, change retention.Ch
 		losses := retention.Check(ctx, client, change)
 		if len(losses) == 0 || ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if slices.ContainsFunc(losses, retention.Loss.TimedOut) {
+			fmt.Fprintf(app.errorOutput, "A broker did not respond within %v. To wait longer, raise --timeout.\n", app.timeout)
 		}
 		fmt.Fprint(app.errorOutput, escapeControls(strings.Join(retention.Describe(losses), "\n")))
 		if dryRun {

@@ -36,14 +36,8 @@ type watchedGroups struct {
 
 var errAdminLogin = errors.New("the admin port needs a valid password or OAuth token, which commands send only over HTTPS or to loopback")
 
-const (
-	// watchedTimeout bounds how long the broker is asked: the rest is known without it.
-	watchedTimeout = 2 * time.Second
-	// watchedPagesTimeout bounds all pages of the lag together, once the broker has responded.
-	watchedPagesTimeout = 10 * time.Second
-	// watchedBytesMax bounds what is read of an answer.
-	watchedBytesMax = 64 << 20
-)
+// watchedBytesMax bounds what is read of an answer.
+const watchedBytesMax = 64 << 20
 
 func (app *application) warnOfMissing(watched *watchedGroups) {
 	if watched.needsLogin {
@@ -56,9 +50,7 @@ func (app *application) warnOfMissing(watched *watchedGroups) {
 
 // fetchWatchedGroups asks the broker at --admin, if there is one and it is of the cluster that the client talks to; else nothing is known.
 func (app *application) fetchWatchedGroups(ctx context.Context, client *kadm.Client) (watched watchedGroups) {
-	pages, cancel := context.WithTimeout(ctx, watchedPagesTimeout)
-	defer cancel()
-	ctx, cancel = context.WithTimeout(ctx, watchedTimeout)
+	hello, cancel := context.WithTimeout(ctx, app.timeout/2) // the rest is known without the admin port
 	defer cancel()
 	var broker struct {
 		Cluster string `json:"cluster"`
@@ -66,14 +58,16 @@ func (app *application) fetchWatchedGroups(ctx context.Context, client *kadm.Cli
 	if app.admin == "" {
 		return watched
 	}
-	metadata, err := client.BrokerMetadata(ctx)
+	metadata, err := client.BrokerMetadata(hello)
 	if err != nil || metadata.Cluster == "" {
 		return watched
 	}
-	auth := app.auth.ForAdmin(ctx, hostport.URL(app.admin), metadata.Cluster)
-	if app.askAdminAs(ctx, auth, "broker", nil, &broker) != nil || broker.Cluster != metadata.Cluster {
+	auth := app.auth.ForAdmin(hello, hostport.URL(app.admin), metadata.Cluster)
+	if app.askAdminAs(hello, auth, "broker", nil, &broker) != nil || broker.Cluster != metadata.Cluster {
 		return watched
 	}
+	pages, cancel := context.WithTimeout(ctx, app.timeout)
+	defer cancel()
 	known := watchedGroups{byID: map[string]*lag.GroupStanding{}, byPlace: map[lag.Place]*lag.Standing{}}
 	for after := ""; ; {
 		var page struct {
@@ -204,7 +198,7 @@ const (
 
 // rebalances asks the broker at --admin for the last rebalances of a group, the newest first; nil is not known.
 func (app *application) rebalances(ctx context.Context, group string) []clusterview.Rebalance {
-	ctx, cancel := context.WithTimeout(ctx, watchedTimeout)
+	ctx, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
 	var history struct {
 		Rebalances []clusterview.Rebalance `json:"rebalances"`

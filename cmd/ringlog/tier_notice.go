@@ -13,16 +13,15 @@ import (
 
 	"ringlog/admin/clusterstatus"
 	"ringlog/internal/base/bulk"
+	"ringlog/internal/base/reqtimeout"
 )
 
 // Commands that delete records say so if a hold keeps them in tiered storage. They ask before the change, which may
 // remove the topic's settings, and print the notice after it. A request that fails only costs the notice.
 
-const holdNoticeTimeout = 3 * time.Second
-
 // holdNotice returns the lines to print after deleting records of the topics, or "". Without topics, it is about any topic.
 func holdNotice(ctx context.Context, client *kgo.Client, topics ...string) string {
-	ctx, cancel := context.WithTimeout(ctx, holdNoticeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reqtimeout.Of(client))
 	defer cancel()
 	if len(topics) > 0 {
 		if configs, _ := bulk.TopicConfigs(ctx, kadm.NewClient(client), topics); !slices.ContainsFunc(configs, isTiered) {

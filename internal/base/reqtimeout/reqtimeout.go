@@ -23,8 +23,11 @@ func Attempt(timeout time.Duration) time.Duration {
 // Client is a kgo.Client.
 type Client interface{ OptValue(option any) any }
 
-// Extend raises the timeout of a request, in milliseconds, to the client's RetryTimeout, which commands set to --timeout.
-func Extend(client Client, millis int32) int32 {
+// Of returns the client's RetryTimeout, which commands set to --timeout.
+func Of(client Client) time.Duration {
 	timeout, _ := client.OptValue("RetryTimeout").(time.Duration)
-	return max(millis, Millis(timeout))
+	return timeout
 }
+
+// Extend raises the timeout of a request, in milliseconds, to that of the client.
+func Extend(client Client, millis int32) int32 { return max(millis, Millis(Of(client))) }
