@@ -622,6 +622,15 @@ groups:
           why: "Topics of its topology are missing or have the wrong partition counts."
           action: "The group's page in the console and the application's log name the topics."
 
+      - alert: RinglogGroupPastTheEnd
+        expr: ringlog_group_verdict{kind="past-the-end"} == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.group }} has committed an offset past the end of a log"
+          why: "It shows no lag there, and may skip the records that arrive below that offset."
+          action: "`ringlog group describe` lists the partitions. Stop the members, and move the group with `ringlog group reset`."
+
       - alert: RinglogGroupLagIncomplete
         expr: ringlog_group_verdict{kind="lag-incomplete"} == 1
         for: 30m

@@ -167,6 +167,7 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="upgrade-pending"}', values: '0x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="fraud", kind="not-committing"}', values: '1x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="ledger", kind="blocked-by-transaction"}', values: '1x600'}
+      - {series: 'ringlog_group_verdict{instance="sick", group="search", kind="past-the-end"}', values: '1x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="audit", kind="lag-incomplete"}', values: '1x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="counts", kind="streams-not-ready"}', values: '1x600'}
       - {series: 'ringlog_group_verdict{instance="well", group="idle", kind="no-commit"}', values: '1x600'}
@@ -241,6 +242,7 @@ tests:
           - {labels: '{alertname="RinglogUpgradePending", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupBlockedByTransaction", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupNotCommitting", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogGroupPastTheEnd", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupLagIncomplete", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogStreamsGroupNotReady", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnevenTopic"}', value: 1}

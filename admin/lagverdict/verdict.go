@@ -66,6 +66,8 @@ type Report struct {
 	CommitAge *float64 `json:"commit_age_seconds,omitempty"`
 	// Waiting counts the partitions in which the group has reached an open transaction.
 	Waiting int `json:"open_transaction_partitions,omitempty"`
+	// PastEnd counts the partitions in which the committed offset is past the end of the log. They add nothing to Lag.
+	PastEnd int `json:"past_end_partitions,omitempty"`
 
 	waitingSeconds *float64
 	notCommitting  int
@@ -92,6 +94,11 @@ var Rules = []Rule{
 		func(g *Report) string { return fmt.Sprintf("lost %d unread record(s) to retention", g.Lost) },
 		"Replay them from their source if they matter. " + retentionRemedy},
 	{"loss-imminent", health.Critical, func(g *Report) bool { return lag.LevelOf(g.Share) == lag.LevelCritical }, retentionSummary, retentionRemedy},
+	{"past-the-end", health.Warning, func(g *Report) bool { return g.PastEnd > 0 },
+		func(g *Report) string {
+			return fmt.Sprintf("has committed an offset past the end of the log in %d partition(s), and may skip new records", g.PastEnd)
+		},
+		"Stop its members, and move it back into the log with `ringlog group reset`."},
 	{"streams-not-ready", health.Warning, func(g *Report) bool { return g.notReady },
 		func(*Report) string {
 			return "runs no tasks because topics are missing or have the wrong partition counts"
@@ -164,7 +171,7 @@ func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report 
 		Lag: total.Lag, Uncommitted: total.Uncommitted, Seconds: total.Seconds, Change: total.Change,
 		Drain: total.Drain, NeverDrains: total.NeverDrains, Measuring: total.Measuring,
 		Share: total.Share, LossAt: total.LossAt, Lost: total.Lost, Unobserved: total.Unobserved, notCommitting: total.NotCommitting,
-		Waiting: total.Waiting, waitingSeconds: total.WaitingSeconds}
+		PastEnd: total.PastEnd, Waiting: total.Waiting, waitingSeconds: total.WaitingSeconds}
 	if g.Members == 0 {
 		g.CommitAge = total.CommitAge
 	}

@@ -91,6 +91,7 @@ func TestFirstObservation(t *testing.T) {
 		{[]lag.Standing{observe(150, 2157, 0), caughtUp}, nil, "measuring"},
 		{[]lag.Standing{observe(150, 2157, 0), caughtUp}, &lag.GroupStanding{Topics: []lag.TopicStanding{{Seconds: new(3000.0), Share: new(0.9)}}}, "loss-imminent"},
 		{[]lag.Standing{observe(150, 2157, time.Second), caughtUp}, nil, "consuming"},
+		{[]lag.Standing{observe(6, 5, 0), caughtUp}, nil, "past-the-end"},
 	} {
 		if g := JudgePartitions(c.partitions, c.sampled); g.Status.Kind != c.want {
 			t.Errorf("want %s: %+v", c.want, g)

@@ -59,6 +59,8 @@ type progressReport struct {
 	Member string `json:"member,omitempty"`
 	Client string `json:"client,omitempty"`
 	Error  string `json:"error,omitempty"`
+	// PastEnd says that Committed is after End. Lag is then 0.
+	PastEnd bool `json:"past_end,omitempty"`
 }
 
 func newGroupDescribe(app *application) *cobra.Command {
@@ -142,7 +144,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, CommitAge: total.CommitAge, Verdict: total.Status, Watched: watched.byID[g.Group]}
 		for _, row := range byGroup[g.Group] {
 			owner := m.Owners[row.Topic][row.Partition]
-			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, lagverdict.Lost(&row.Standing), owner.Member, owner.Client, row.Error}
+			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, lagverdict.Lost(&row.Standing), owner.Member, owner.Client, row.Error, row.Ahead}
 			r.Partitions, r.Lost = append(r.Partitions, p), r.Lost+p.Lost
 		}
 		if r.Watched != nil {
@@ -183,8 +185,12 @@ func (app *application) printGroup(r *groupReport) {
 	if len(r.Partitions) > 0 {
 		rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "START", "END", "LAG", "LOST", "MEMBER", "CLIENT"}}
 		for _, p := range r.Partitions {
+			behind := known(p.Lag)
+			if p.PastEnd {
+				behind = "past the end"
+			}
 			row := []string{
-				p.Topic, strconv.Itoa(int(p.Partition)), known(p.Committed), known(p.Start), known(p.End), known(p.Lag),
+				p.Topic, strconv.Itoa(int(p.Partition)), known(p.Committed), known(p.Start), known(p.End), behind,
 				strconv.FormatInt(p.Lost, 10), cmp.Or(p.Member, "-"), cmp.Or(p.Client, "-"),
 			}
 			if p.Error != "" {
@@ -227,9 +233,11 @@ func (r *groupReport) lagInWords() string {
 	default:
 		return "nothing committed"
 	}
-	uncommitted, unknown := 0, 0
+	uncommitted, unknown, pastEnd := 0, 0, 0
 	for i := range r.Partitions {
 		switch p := &r.Partitions[i]; {
+		case p.PastEnd:
+			pastEnd++
 		case p.Lag != nil:
 		case p.Error == "":
 			uncommitted++
@@ -237,12 +245,18 @@ func (r *groupReport) lagInWords() string {
 			unknown++
 		}
 	}
+	if pastEnd == len(r.Partitions) {
+		return "past the end of " + count(pastEnd, "partition")
+	}
 	words, more := "lag not known", ": up to %d in %s without a commit"
 	if r.Lag != nil {
 		words, more = fmt.Sprintf("lag %d", *r.Lag), ", and up to %d more in %s without a commit"
 	}
 	if uncommitted > 0 {
 		words += fmt.Sprintf(more, r.Uncommitted, count(uncommitted, "partition"))
+	}
+	if pastEnd > 0 {
+		words += ", past the end of " + count(pastEnd, "partition")
 	}
 	if unknown > 0 && unknown < len(r.Partitions) {
 		words += fmt.Sprintf(", unknown for %s", count(unknown, "partition"))

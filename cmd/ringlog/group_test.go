@@ -141,6 +141,8 @@ func TestTheLagOfAGroupInWords(t *testing.T) {
 		want   string
 	}{
 		{groupReport{groupListing: groupListing{State: "Stable"}, Partitions: []progressReport{{Lag: &some}}, Lag: &some}, "lag 7"},
+		{groupReport{Partitions: []progressReport{{Lag: &none, PastEnd: true}}, Lag: &none}, "past the end of 1 partition"},
+		{groupReport{Partitions: []progressReport{{Lag: &none, PastEnd: true}, {Lag: &some}}, Lag: &some}, "lag 7, past the end of 1 partition"},
 		{groupReport{groupListing: groupListing{State: "PreparingRebalance"}, Partitions: []progressReport{{Lag: &none}}, Lag: &none},
 			"lag 0; topics without a commit are known once members have joined"},
 		{groupReport{groupListing: groupListing{State: "CompletingRebalance"}}, "lag not known while members join"},

@@ -52,6 +52,7 @@ type TopicStanding struct {
 	Unobserved  int        `json:"unobserved_partitions,omitempty" about:"partitions that the figures lack, because they are offline, their leader did not respond, or the lag monitor is at its limit"`
 	// NotCommitting is absent from the reports of older releases.
 	NotCommitting int `json:"not_committing_partitions,omitempty" about:"partitions without a committed offset in which records have kept arriving for 35 s although the group has members"`
+	PastEnd       int `json:"past_end_partitions,omitempty" about:"partitions in which the committed offset is past the end of the log"`
 
 	CommitAge      *float64 `json:"commit_age_seconds,omitempty" about:"time since the last commit in any partition, for a group without members"`
 	Waiting        int      `json:"open_transaction_partitions,omitempty" about:"partitions in which the group has reached an open transaction"`
@@ -116,6 +117,9 @@ func (t *TopicStanding) Add(one *Standing) {
 	} else if one.Committed == nil && one.Stuck {
 		alone.NotCommitting = 1
 	}
+	if one.Ahead {
+		alone.PastEnd = 1
+	}
 	if one.FromDisk != nil && *one.FromDisk {
 		alone.FromDisk = 1
 	}
@@ -127,6 +131,7 @@ func (t *TopicStanding) Merge(other *TopicStanding) {
 	t.Lag, t.Change = sum(t.Lag, other.Lag), sum(t.Change, other.Change)
 	t.Uncommitted, t.Lost, t.FromDisk = t.Uncommitted+other.Uncommitted, t.Lost+other.Lost, t.FromDisk+other.FromDisk
 	t.Unobserved, t.NotCommitting = t.Unobserved+other.Unobserved, t.NotCommitting+other.NotCommitting
+	t.PastEnd += other.PastEnd
 	t.LagMax, t.Seconds = larger(t.LagMax, other.LagMax), larger(t.Seconds, other.Seconds)
 	t.Waiting, t.WaitingSeconds = t.Waiting+other.Waiting, larger(t.WaitingSeconds, other.WaitingSeconds)
 	if other.CommitAge != nil && (t.CommitAge == nil || *other.CommitAge < *t.CommitAge) {

@@ -133,8 +133,8 @@ func lagActivity(from *group.Activity) lag.Activity {
 // observe looks at one log from where a group stands. What cannot be read now stays unknown.
 func (l *lagLook) observe(ctx context.Context, topic *node.Topic, partition int32, log *engine.Log, committed int64) lag.Observation {
 	frontiers := log.Frontiers()
-	o := lag.Observation{Committed: committed, Start: l.watch.tiers.LogStart(topic, partition, frontiers.Start), End: frontiers.HighWatermark, At: l.watch.now()}
-	o.Unstable = max(o.End-frontiers.Stable, 0)
+	o := lag.Observation{Committed: committed, Start: l.watch.tiers.LogStart(topic, partition, frontiers.Start), End: observedEnd(frontiers, committed), At: l.watch.now()}
+	o.Unstable = max(frontiers.HighWatermark-frontiers.Stable, 0)
 	if committed < 0 {
 		return o // nobody knows which record is next
 	}
@@ -319,4 +319,13 @@ func (l *lagLook) runLoads(ctx context.Context, loads []lagLoad) {
 			l.timestamps[lagRecord{load.log.ID(), load.offset}] = load.millis
 		}
 	}
+}
+
+// observedEnd is the high watermark, unless the group has committed a later offset that the log has. A new leader's high
+// watermark lags behind what consumers have read from its predecessor, which does not put them past the end.
+func observedEnd(frontiers engine.Frontiers, committed int64) int64 {
+	if committed > frontiers.Next {
+		return frontiers.HighWatermark
+	}
+	return max(frontiers.HighWatermark, committed)
 }

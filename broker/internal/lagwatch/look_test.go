@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ringlog/broker/internal/node"
+	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/meta"
 )
@@ -28,6 +29,14 @@ func TestPartitionsBeyondTheLagLimitAreUnobserved(t *testing.T) {
 		look := w.look.group(t.Context(), &group.GroupPositions{Topics: []group.TopicPositions{{Topic: "orders"}}, Activity: group.Activity{Members: members}}, false)
 		if len(look.Topics) != members || members > 0 && look.Topics[0].Unobserved != 1 {
 			t.Errorf("with %d members: %+v", members, look.Topics)
+		}
+	}
+}
+
+func TestLaggingHighWatermarkPutsNoGroupPastTheEnd(t *testing.T) {
+	for committed, want := range map[int64]int64{-1: 5, 3: 5, 7: 7, 9: 9, 10: 5} {
+		if end := observedEnd(engine.Frontiers{HighWatermark: 5, Next: 9}, committed); end != want {
+			t.Errorf("committed %d: end %d, want %d", committed, end, want)
 		}
 	}
 }
