@@ -27,6 +27,8 @@ const (
 	exportBufferBytes = 64 << 10
 	// typeErrorsHeader counts the records on which the expression failed. It is a trailer once the body has begun.
 	typeErrorsHeader = "Ringlog-Type-Errors"
+	// deletedHeader counts the requested offsets that lie before the start of their log.
+	deletedHeader = "Ringlog-Deleted-Offsets"
 )
 
 // exporter streams all matches of a search, one partition after another and oldest first.
@@ -144,6 +146,13 @@ func (e *exporter) run(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	var deleted int64
+	for _, r := range e.query.deleted(ends) {
+		deleted += r.Start - r.From
+	}
+	if deleted > 0 {
+		e.response.writer.Header().Set(deletedHeader, fmt.Sprint(deleted))
 	}
 	for _, end := range ends {
 		if err := e.copyPartition(ctx, end.Partition, end.End); err != nil {

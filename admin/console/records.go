@@ -41,6 +41,8 @@ type recordList struct {
 	Stalled bool `json:"stalled,omitempty"`
 	// OpenTransactions hold back records that the cursor has yet to cover.
 	OpenTransactions []logend.Blocker `json:"open_transactions,omitempty"`
+	// Deleted are the requested offsets that lie before the start of their log.
+	Deleted []deletedRange `json:"deleted,omitempty"`
 	// Unexamined counts the records of which it is unknown whether they match.
 	Unexamined       int64  `json:"unexamined"`
 	UnexaminedReason string `json:"unexamined_reason,omitempty"`
@@ -107,6 +109,7 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	if err != nil {
 		return nil, err
 	}
+	list.Deleted = scan.deleted(results)
 	merge(results, scan.Backward, scan.Limit, func(partition int32, found *scannedRecord) {
 		list.Totals.count(found)
 		row := presenter.row(partition, found)

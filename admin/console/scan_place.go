@@ -92,6 +92,30 @@ func (s *scanner) count(ctx context.Context, b *broker.Broker, topic *broker.Top
 	}, stable, len(s.Parts))
 }
 
+// deletedRange is the offsets from From up to the Start of a log.
+type deletedRange struct {
+	Partition int32 `json:"partition"`
+	From      int64 `json:"from"`
+	Start     int64 `json:"start"`
+}
+
+// deleted returns what a forward scan has asked for and the logs no longer have: from an offset that the user has
+// entered, or else from a cursor that retention has overtaken.
+func (s *scanRequest) deleted(results []scanResult) (ranges []deletedRange) {
+	for i := range results {
+		from := int64(unplaced)
+		if s.From.Kind == seek.Offset {
+			from = s.From.Number
+		} else if i < len(s.Parts) {
+			from = s.Parts[i].At
+		}
+		if r := &results[i]; !s.Backward && r.Error == "" && from != unplaced && from < r.Start {
+			ranges = append(ranges, deletedRange{r.Partition, from, r.Start})
+		}
+	}
+	return ranges
+}
+
 // checkFrom rejects an offset that lies past the end of every partition, because an empty result would pass for "no
 // records". results may cover only some of the selected partitions, which is enough for an offset that looks like a time.
 func checkFrom(from seek.Position, results []scanResult, selected partitionRange) error {

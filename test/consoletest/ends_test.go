@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -42,4 +43,27 @@ func TestPagesCoverEveryCommittedRecord(t *testing.T) {
 	b.visit(s.ui("topic?topic=table"), "100 offsets, compacted")
 	b.visit(s.ui("topic?topic=orders"), "up to 6 records")
 	b.visit(s.ui("planner?rate=50k&record_bytes=1000&retention=7d"), "each storing")
+}
+
+func TestPositionsOutsideTheLogAreShown(t *testing.T) {
+	t.Parallel()
+	b, s := startBrowser(t), startStandalone(t)
+	s.shell("ringlog topic create orders --partitions 1; seq 10 | ringlog produce orders; ringlog topic trim orders --partition 0 --to 6 --yes")
+
+	const notice = "Offset 2 is before the start of partition 0, which begins at offset 6"
+	b.open(s.ui("topics")) // a search must start on the console itself
+	b.visit(s.ui("records?topic=orders&from=2"), notice)
+	b.visit(s.ui("records?topic=orders&from=2&q=9"), notice, "1 found")
+	b.value(`void fetch(document.querySelector("a[href*=records-export]").href).then(r => { window.deleted = r.headers.get("Ringlog-Deleted-Offsets"); })`)
+	b.await(`window.deleted === "4"`)
+	b.visit(s.ui("records?topic=orders&from=start&cursor=2"), notice)
+	for _, from := range []string{"", "6", "start", "-100", "1h"} {
+		b.visit(s.ui("records?topic=orders&from="+from), "0 · 6")
+		b.await("!" + showing([]string{"before the start"}))
+	}
+
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 0, 11, -1)
+	must(t, kadm.NewClient(s.kafka).CommitAllOffsets(t.Context(), "billing", offsets))
+	b.visit(s.ui("group?group=billing"), "past the end", "move it back into the log")
 }
