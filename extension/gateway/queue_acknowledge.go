@@ -136,12 +136,14 @@ func (g *Gateway) serveSettle(ctx context.Context, request message[settleRequest
 	parts, sessions := make([]broker.ShareAcks, len(q.Jobs)), make([]*broker.ShareSession, len(q.Jobs))
 	for i, job := range q.Jobs {
 		parts[i].Topic, parts[i].Partition, parts[i].Acks = q.Worker.Topic, job.Receipt.Partition, []share.Ack{job.Ack}
-		sessions[i] = g.leases.acknowledge(job.Receipt.Lease, q.Worker, parts[i:i+1])
+		session, err := g.leases.acknowledge(job.Receipt.Lease, q.Worker, parts[i:i+1])
+		if err != nil {
+			parts[i].Err = err
+		}
+		sessions[i] = session
 	}
 	for i, session := range sessions {
-		if session == nil {
-			parts[i].Err = fail(extension.ErrConflict, "the job was acknowledged already, its lock has expired, or its partition has a new leader")
-		} else {
+		if session != nil {
 			session.AwaitAcknowledged(ctx, parts[i:i+1])
 		}
 		response.Body = append(response.Body, queueError(parts[i].Err))

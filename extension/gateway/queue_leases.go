@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/extension"
 	"ringlog/group/share"
 	"ringlog/meta"
 )
@@ -97,14 +98,21 @@ func (t *leases) grant(l *lease, jobs int64) string {
 	return l.id
 }
 
-// acknowledge starts parts, each of one job, and returns the session on which to await them. It returns nil if the
-// worker has no such lease.
-func (t *leases) acknowledge(id string, w worker, parts []broker.ShareAcks) *broker.ShareSession {
+// acknowledge starts parts, each of one job, and returns the session on which to await them. It fails if the worker
+// has no such lease.
+func (t *leases) acknowledge(id string, w worker, parts []broker.ShareAcks) (*broker.ShareSession, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l := t.granted[id]
-	if l == nil || l.key.worker != w {
-		return nil
+	switch {
+	case l == nil:
+		return nil, fail(extension.ErrConflict, "the job was acknowledged already, its lock has expired, or its partition has a new leader")
+	case l.key.Principal != w.Principal:
+		return nil, fail(extension.ErrConflict, "the job was fetched by another user, and its receipt works only for that user")
+	case l.key.Group != w.Group:
+		return nil, fail(extension.ErrConflict, "the receipt is from queue %q, not from %q", l.key.Group, w.Group)
+	case l.key.Topic != w.Topic:
+		return nil, fail(extension.ErrConflict, "the receipt is from another topic of queue %q", w.Group)
 	}
 	l.session.StartAcknowledge(parts)
 	for i := range parts {
@@ -117,7 +125,7 @@ func (t *leases) acknowledge(id string, w worker, parts []broker.ShareAcks) *bro
 	if l.jobs == 0 {
 		t.parkLocked(l)
 	}
-	return l.session
+	return l.session, nil
 }
 
 func (t *leases) parkLocked(l *lease) {

@@ -84,6 +84,14 @@ func TestHTTPQueueOutcomes(t *testing.T) {
 	f.expect(failure(413, "too_large"), queue+"renew", `{"jobs":[`+strings.Repeat("{},", 1000)+"{}]}")
 	f.expect(invalid, "POST /v1/queues/workers/topics/dlq.jobs/fetch", "")
 	f.expect(failure(409, "conflict"), "POST /v1/queues/others/topics/jobs/acknowledge", receipts(accept, a))
+	f.store("other", kgo.NoCompression(), kgo.StringRecord("x"))
+	for path, cause := range map[string]string{"wrokers/topics/jobs": `from queue \"workers\", not from \"wrokers\"`, "workers/topics/other": "from another topic"} {
+		for route, body := range map[string]string{"/acknowledge": receipts(accept, a), "/renew": receipts("", a)} {
+			if response, _ := f.call("POST /v1/queues/"+path+route, body); !strings.Contains(response, cause) {
+				t.Errorf("%s%s: %s", path, route, response)
+			}
+		}
+	}
 	f.jobs("200", "renew", receipts("", a, b))
 	f.jobs("200", "acknowledge", receipts(`,"outcome":"reject","reason":"too big"`, list.Unreadable...))
 	f.jobs("200", "acknowledge", receipts(`,"outcome":"release","delay_ms":3600000`, a))
