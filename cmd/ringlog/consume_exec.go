@@ -13,11 +13,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -41,7 +44,8 @@ or 10 jobs in a row end that way, the job goes back and consume fails.
 The environment has RINGLOG_JOB_QUEUE, _TOPIC, _PARTITION, _OFFSET, _ATTEMPT,
 _TIMESTAMP and, for a key of up to 4 KiB without a zero byte, _KEY. After an
 interrupt the command has 10s to finish. It then gets SIGTERM, and 5s later
-SIGKILL, and its job goes back without using an attempt.`
+SIGKILL, and its job goes back without using an attempt. A second interrupt
+sends SIGKILL at once. If consume is killed, so is the command's process group.`
 
 const (
 	execShell = "/bin/sh"
@@ -121,7 +125,9 @@ func (r *jobRunner) run(ctx context.Context, job *kgo.Record, attempt int, renew
 	command.Stdin, command.Stdout, command.Stderr = &r.input, r.app.written.Writer, complaint
 	command.Env = r.environment(job, attempt)
 	command.SysProcAttr, command.WaitDelay = jobProcessAttributes(), execDrainTime
-	terminated, err := r.await(ctx, command, renew)
+	terminated, err := r.await(ctx, command, renew, func() {
+		complaint.say(fmt.Sprintf("stopping: waiting up to %s for the command to finish the job at %s; interrupt again to end it now\n", r.stopGrace, nameJobs([]*kgo.Record{job})))
+	})
 	if command.ProcessState == nil {
 		return givenBack, fmt.Errorf("cannot start the command of --exec, so its job goes back to the queue: %w", err)
 	}
@@ -153,17 +159,29 @@ func (r *jobRunner) failed(job *kgo.Record, attempt int, status, reason string) 
 }
 
 // await starts the command and waits for its end. terminated says that it had to be stopped after ctx had ended.
-func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew func()) (terminated bool, err error) {
+// It calls announceStop when ctx ends.
+func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew, announceStop func()) (terminated bool, err error) {
+	guard, err := startJobGuard()
+	if err != nil {
+		return false, err
+	}
+	defer guard.dismiss()
 	runtime.LockOSThread() // the signal for the parent's death is tied to the thread that starts the command
 	defer runtime.UnlockOSThread()
 	if err := command.Start(); err != nil {
 		return false, err
 	}
+	guard.protect(command.Process.Pid)
 	exited := make(chan error, 1)
 	go func() { exited <- command.Wait() }()
 	renewals := time.NewTicker(commitInterval)
 	defer renewals.Stop()
 	var terminate, kill <-chan time.Time
+	var interrupted time.Time
+	var announcing sync.WaitGroup
+	defer announcing.Wait()
+	signals := make(chan os.Signal, 1)
+	defer signal.Stop(signals)
 	for interrupt := ctx.Done(); ; {
 		select {
 		case err := <-exited:
@@ -175,6 +193,15 @@ func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew func()) 
 			renew()
 		case <-interrupt:
 			interrupt, terminate = nil, time.After(r.stopGrace)
+			interrupted = time.Now()
+			for _, s := range r.app.stopSignals {
+				signal.Notify(signals, s)
+			}
+			announcing.Go(announceStop) // a blocked output must not hold up the signals
+		case <-signals:
+			if time.Since(interrupted) > execSignalLag { // otherwise it is the first one, sent to the process and to its group
+				terminated, kill = true, time.After(0)
+			}
 		case <-terminate:
 			terminated, kill = true, time.After(r.killGrace)
 			_ = syscall.Kill(-command.Process.Pid, syscall.SIGTERM) // it fails only if all have exited
@@ -212,13 +239,21 @@ func (r *jobRunner) environment(job *kgo.Record, attempt int) []string {
 
 // outputTail passes text on, and keeps its end.
 type outputTail struct {
-	output io.Writer
-	tail   []byte
+	writing sync.Mutex // guards output
+	output  io.Writer
+	tail    []byte
+}
+
+// say passes on text that is not the command's.
+func (t *outputTail) say(text string) {
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	_, _ = io.WriteString(t.output, text)
 }
 
 // Write never fails, because a job must not fail for want of a log.
 func (t *outputTail) Write(text []byte) (int, error) {
-	_, _ = t.output.Write(text)
+	t.say(string(text))
 	t.tail = append(t.tail, text...)
 	t.tail = slices.Delete(t.tail, 0, max(len(t.tail)-2*share.ReasonBytesMax, 0))
 	return len(text), nil

@@ -5,9 +5,12 @@ package main
 // that request, so for them every release is a failure.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,6 +82,66 @@ func (c *consumeRun) acknowledge(ctx context.Context, known kadm.TopicDetails, r
 		r.Ack(verdicts[i].kafka()) // a second verdict is ignored
 	}
 	return c.client.FlushAcks(ctx)
+}
+
+// failedAcks collects the acknowledgements that have failed. The Kafka client reports only their partitions.
+type failedAcks struct {
+	mu     sync.Mutex
+	causes map[topicPartition]error
+}
+
+func (f *failedAcks) note(_ *kgo.Client, results kgo.ShareAckResults) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, result := range results {
+		if result.Err == nil {
+			continue
+		}
+		if f.causes == nil {
+			f.causes = map[topicPartition]error{}
+		}
+		f.causes[topicPartition{result.Topic, result.Partition}] = result.Err
+	}
+}
+
+// take returns the failures since its last call, during which jobs were acknowledged, or nil.
+func (f *failedAcks) take(jobs []*kgo.Record) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer clear(f.causes)
+	var affected []*kgo.Record
+	var cause error
+	for _, job := range jobs {
+		if err := f.causes[topicPartition{job.Topic, job.Partition}]; err != nil {
+			affected, cause = append(affected, job), cmp.Or(cause, err)
+		}
+	}
+	if cause != nil {
+		return fmt.Errorf("%s: %w", nameJobs(affected), cause)
+	}
+	for at, err := range f.causes { // the Kafka client acknowledges offsets without a job by itself
+		return fmt.Errorf("%s, partition %d: %w", at.topic, at.partition, err)
+	}
+	return nil
+}
+
+// nameJobs gives the first and the last offset in each partition.
+func nameJobs(jobs []*kgo.Record) string {
+	offsets := map[topicPartition][]int64{}
+	for _, job := range jobs {
+		at := topicPartition{job.Topic, job.Partition}
+		offsets[at] = append(offsets[at], job.Offset)
+	}
+	var names []string
+	for at, list := range offsets {
+		name := fmt.Sprintf("offset %d", list[0])
+		if len(list) > 1 {
+			name = fmt.Sprintf("offsets %d to %d", slices.Min(list), slices.Max(list))
+		}
+		names = append(names, fmt.Sprintf("%s of %s, partition %d", name, at.topic, at.partition))
+	}
+	slices.Sort(names)
+	return strings.Join(names, "; ")
 }
 
 // spareUnpolled comes before the client closes, and releases the jobs that it has fetched and no poll has returned.

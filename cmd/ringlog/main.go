@@ -29,6 +29,8 @@ type environment struct {
 	columns     int      // width that tables must fit; 0 is unlimited
 	terminal    bool     // errorOutput is a person's screen
 	interactive bool     // input is a person's keyboard
+	// stopSignals end the command's context.
+	stopSignals []os.Signal
 }
 
 // sameSignal is for how long a signal to stop counts as the one before: timeout(1), and whatever else tells a process and its group, sends
@@ -51,6 +53,7 @@ func main() {
 		environ:     os.Environ(),
 		terminal:    isTerminal(os.Stderr),
 		interactive: isTerminal(os.Stdin),
+		stopSignals: stopping,
 	}, os.Args)
 	stop()
 	os.Exit(int(code))
