@@ -41,18 +41,9 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 	if app.wait < 0 {
 		return nil, usageErrorf("--wait %s is negative", app.wait)
 	}
-	options = append([]kgo.Opt{
-		kgo.SeedBrokers(addresses...),
-		kgo.ClientID("ringlog-cli"),
-		kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
-		kgo.Dialer(dialerFor(app.auth.DialTLS(), app.timeout)),
-		kgo.RequestTimeoutOverhead(min(app.timeout, reqtimeout.AttemptMax)),
-		kgo.RetryTimeout(app.timeout),
-		kgo.MetadataMinAge(250 * time.Millisecond), // the default of 5 s would outlast a failover
-	}, options...)
-	client, err := app.newKafkaClient(options...)
+	client, err := app.openClient(addresses, options...)
 	if err != nil {
-		return nil, usageErrorf("%w", err)
+		return nil, err
 	}
 	if err := app.awaitHello(ctx, client, addresses); err != nil {
 		client.Close()
@@ -75,6 +66,24 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 	if err := app.checkAdvertised(reachable, client); err != nil {
 		client.Close()
 		return nil, cmp.Or(ctx.Err(), err)
+	}
+	return client, nil
+}
+
+// openClient returns a client that has not contacted any broker yet.
+func (app *application) openClient(addresses []string, options ...kgo.Opt) (*kgo.Client, error) {
+	options = append([]kgo.Opt{
+		kgo.SeedBrokers(addresses...),
+		kgo.ClientID("ringlog-cli"),
+		kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
+		kgo.Dialer(dialerFor(app.auth.DialTLS(), app.timeout)),
+		kgo.RequestTimeoutOverhead(min(app.timeout, reqtimeout.AttemptMax)),
+		kgo.RetryTimeout(app.timeout),
+		kgo.MetadataMinAge(250 * time.Millisecond), // the default of 5 s would outlast a failover
+	}, options...)
+	client, err := app.newKafkaClient(options...)
+	if err != nil {
+		return nil, usageErrorf("%w", err)
 	}
 	return client, nil
 }

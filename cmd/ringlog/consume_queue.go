@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,6 +16,7 @@ import (
 	"ringlog/admin/clusterstatus"
 	"ringlog/client"
 	"ringlog/group/share"
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
 )
@@ -28,6 +28,10 @@ const (
 	queueIdleCheck = 250 * time.Millisecond
 	// queueFetchWait is short, because the client sends one fetch at a time, and an idle broker delays the others.
 	queueFetchWait = 50 * time.Millisecond
+	// queueSilenceMax is how long a poll waits for a leader's response before it counts as idle.
+	queueSilenceMax = 5 * time.Second
+	// queueCheckRatio is how much longer a busy worker works than it checks its topics, which matters on a slow link.
+	queueCheckRatio = 30
 	// queueRefusalGap is above the Kafka client's longest back-off, so two errors that are further apart are unrelated.
 	queueRefusalGap = 10 * time.Second
 )
@@ -83,36 +87,44 @@ func (c *consumeRun) wanted() int {
 }
 
 func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails) (err error) {
-	var unconfirmed atomic.Pointer[error]
-	// No fetch runs ahead of a poll: its locks could not be renewed.
-	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(known.Names()...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
-		kgo.MaxConcurrentFetches(0), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
-			if err := results.Error(); err != nil {
-				unconfirmed.Store(&err)
-			}
-		}))
+	leaders, err := c.openLeaders()
 	if err != nil {
 		return err
 	}
+	defer leaders.close()
+	var failed failedAcks
+	// No fetch runs ahead of a poll: its locks could not be renewed.
+	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(known.Names()...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
+		kgo.MaxConcurrentFetches(0), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(failed.note), kgo.WithHooks(leaders))
+	if err != nil {
+		return err
+	}
+	leaders.worker = c.client
 	defer func() {
 		if _, undecoded := errors.AsType[undecodedJobs](err); !undecoded { // their release is a failure, and may still be unsent
 			c.spareUnpolled(ctx, known)
 		}
 		c.client.Close()
 	}()
-	for done, checked := false, time.Now(); !done && err == nil; {
+	for done, checkAt := false, time.Now().Add(topicCheckInterval); !done && err == nil; {
 		var records []*kgo.Record
-		if records, err = c.pollQueue(ctx); len(records) > 0 {
+		if records, err = c.pollQueue(ctx, leaders); len(records) > 0 {
+			leaders.busy.Store(true)
+			leaders.pauseEmpty(ctx, known, records[0])
 			err = cmp.Or(c.workAndAck(ctx, known, records), err)
+			leaders.busy.Store(false)
 		}
-		if err == nil && (len(records) == 0 || time.Since(checked) > topicCheckInterval && c.wanted() > 0) {
-			checked, err = time.Now(), c.followTopics(ctx, known)
+		if err == nil && (len(records) == 0 || time.Now().After(checkAt) && c.wanted() > 0) {
+			began := time.Now()
+			err = c.followTopics(ctx, known)
+			checkAt = began.Add(min(max(topicCheckInterval, queueCheckRatio*time.Since(began)), queueCheckRatio*time.Second))
+			leaders.follow(known)
 		}
 		if err == nil && len(records) == 0 {
 			done, err = c.drained(ctx, known)
 		}
-		if lost := unconfirmed.Swap(nil); lost != nil {
-			c.doubt = c.unconfirmed(*lost)
+		if lost := failed.take(records); lost != nil {
+			c.doubt = c.unconfirmed(lost)
 			fmt.Fprintf(c.app.errorOutput, "warning: %v\n", c.doubt)
 		}
 		if done && c.ack == ackAccept {
@@ -123,7 +135,23 @@ func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails)
 	return err
 }
 
+func (c *consumeRun) openLeaders() (*queueLeaders, error) {
+	addresses, err := c.app.parseAddresses("--brokers", hostport.KafkaPort, c.app.brokers)
+	if err != nil {
+		return nil, err
+	}
+	watcher, err := c.app.openClient(addresses)
+	if err != nil {
+		return nil, err
+	}
+	return newQueueLeaders(c.queue, watcher), nil
+}
+
+// unconfirmed REQUIRES: cause names the jobs.
 func (c *consumeRun) unconfirmed(cause error) error {
+	if c.runner != nil {
+		return fmt.Errorf("queue %q did not confirm the result of a job, so it may run again: %w", c.queue, cause)
+	}
 	return fmt.Errorf("queue %q did not confirm printed records, so they may be delivered again: %w", c.queue, cause)
 }
 
@@ -178,7 +206,19 @@ func (c *consumeRun) checkQueue(ctx context.Context, topics []string) (known kad
 	return known, err
 }
 
-func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
+// pollQueue does not mistake a slow link for an idle queue, whose checks would hold up the job that is on its way.
+func (c *consumeRun) pollQueue(ctx context.Context, leaders *queueLeaders) ([]*kgo.Record, error) {
+	before, _ := leaders.progress()
+	for began := time.Now(); ; {
+		records, err := c.pollQueueOnce(ctx)
+		responses, fetching := leaders.progress()
+		if len(records) > 0 || err != nil || responses > before || !fetching || time.Since(began) > queueSilenceMax {
+			return records, err
+		}
+	}
+}
+
+func (c *consumeRun) pollQueueOnce(ctx context.Context) ([]*kgo.Record, error) {
 	polling, cancel := context.WithTimeout(ctx, 2*queueIdleCheck)
 	defer cancel()
 	fetches := c.client.PollRecords(polling, c.wanted())
@@ -235,7 +275,10 @@ func (c *consumeRun) workAndAck(ctx context.Context, known kadm.TopicDetails, re
 	verdicts, err := c.work(ctx, records, int(records[0].DeliveryCount()), func(soFar []verdict) {
 		_ = c.acknowledge(ctx, known, records, soFar) // the last call reports a failure
 	})
-	return cmp.Or(err, c.acknowledge(ctx, known, records, verdicts))
+	if lost := c.acknowledge(ctx, known, records, verdicts); lost != nil && err == nil {
+		return c.unconfirmed(fmt.Errorf("%s: %w", nameJobs(records), lost))
+	}
+	return err
 }
 
 // work prints jobs or runs the command of --exec, and returns a verdict for each, also with an error. Meanwhile it

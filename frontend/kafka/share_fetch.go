@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/group/queuetag"
 	"ringlog/meta"
 )
 
@@ -37,7 +38,8 @@ type shareFetched struct {
 func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, answer *kmsg.ShareFetchResponse) {
 	fetched := &shareFetched{acks: shareAcks{call: c, renews: asked.IsRenewAck}}
 	wait := time.Duration(max(asked.MaxWaitMillis, 0)) * time.Millisecond
-	s, partitions, err := c.enterShareSession(asked, &fetched.acks)
+	watch, _ := queuetag.Get[queuetag.Watch](&asked.UnknownTags)
+	s, partitions, err := c.enterShareSession(asked, watchedPartitions(watch), &fetched.acks)
 	if errors.Is(err, broker.ErrShareSessionLimit) { // clients try again at once
 		select {
 		case <-time.After(min(wait, time.Second)):
@@ -46,6 +48,10 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 	}
 	if err != nil {
 		answer.ErrorCode, answer.ErrorMessage = c.answerTo(err)
+		return
+	}
+	if len(watch.Partitions) > 0 {
+		queuetag.Set(&answer.UnknownTags, c.watchShares(ctx, s, partitions, wait))
 		return
 	}
 	c.session.applyVerdicts(fetched.acks.parts)
@@ -85,13 +91,14 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 	answer.AcquisitionLockTimeoutMillis, c.fetched = s.LockMillis(), fetched
 }
 
-// enterShareSession reads the acknowledgements and returns the session with the partitions to fetch.
-func (c *call) enterShareSession(asked *kmsg.ShareFetchRequest, acks *shareAcks) (s *shareSession, partitions []broker.SharePartition, err error) {
+// enterShareSession reads the acknowledgements and returns the session with the partitions to fetch, which include watched.
+func (c *call) enterShareSession(asked *kmsg.ShareFetchRequest, watched []broker.SharePartition, acks *shareAcks) (s *shareSession, partitions []broker.SharePartition, err error) {
 	key, err := c.shareKey(asked.GroupID, asked.MemberID)
 	if err != nil {
 		return nil, nil, err
 	}
-	var added, forgotten []broker.SharePartition
+	added := watched
+	var forgotten []broker.SharePartition
 	for _, topic := range asked.Topics {
 		for _, p := range topic.Partitions {
 			id := broker.SharePartition{Topic: topic.TopicID, Partition: p.Partition}
@@ -112,6 +119,8 @@ func (c *call) enterShareSession(asked *kmsg.ShareFetchRequest, acks *shareAcks)
 		err = fmt.Errorf("%w: with IsRenewAck, MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0", errInvalidRequest)
 	case asked.ShareAcquireMode < 0 || asked.ShareAcquireMode > shareAcquireExact:
 		err = fmt.Errorf("%w: there is no acquire mode %d", errInvalidRequest, asked.ShareAcquireMode)
+	case len(watched) > 0 && asked.ShareSessionEpoch != shareEpochOpen:
+		err = fmt.Errorf("%w: a watch must open its share session", errInvalidRequest)
 	case asked.ShareSessionEpoch == shareEpochOpen && len(acks.parts) > 0:
 		err = fmt.Errorf("%w: the request that opens a share session cannot acknowledge records", errInvalidRequest)
 	case asked.ShareSessionEpoch == shareEpochOpen:

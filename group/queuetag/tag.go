@@ -4,6 +4,7 @@
 //	DescribeShareGroupOffsets response   group: Queue; partition: Partition
 //	AlterShareGroupOffsets               partition RedrivePartition: Redrive in the request, Redriven in the response
 //	ShareAcknowledge request             Verdicts
+//	ShareFetch                           Watch in the request, Watched in the response
 //	OffsetFetch response, version 8+     partition of a group with PositionSuffix: Commit
 //
 // This package is implementation, and can change in any release.
@@ -122,7 +123,7 @@ type Redriven struct {
 
 // Value is what a tag can hold.
 type Value interface {
-	Queue | Partition | Redrive | Redriven | Commit | Export | Exported | Origin | Verdicts
+	Queue | Partition | Redrive | Redriven | Commit | Export | Exported | Origin | Verdicts | Watch | Watched
 }
 
 // Set writes value into tags.

@@ -96,7 +96,7 @@ func (s site) testUnconfirmedVerdict(t *testing.T) {
 		q.await("the lock to expire", func(d *queueadmin.Queue) bool { return d.InFlight == 0 })
 		_, err = io.Copy(io.Discard, output)
 		check(t, err)
-		if err := command.Wait(); command.ProcessState.ExitCode() <= 0 || !strings.Contains(errorOutput.String(), "did not confirm") {
+		if err := command.Wait(); command.ProcessState.ExitCode() <= 0 || !strings.Contains(errorOutput.String(), "did not confirm") || !strings.Contains(errorOutput.String(), "offset 0") {
 			t.Errorf("%s: %v, %q", protocol, err, errorOutput.String())
 		}
 	}
