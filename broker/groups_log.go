@@ -18,9 +18,6 @@ import (
 	"ringlog/replication"
 )
 
-// groupBatchBytesMax is the size at which records of a step go on in another batch.
-const groupBatchBytesMax = 512 << 10
-
 // groupReadBytes is how much of a partition is read at a time while it is loaded, as a whole and in order.
 const groupReadBytes = 1 << 20
 
@@ -157,7 +154,7 @@ func firstBatchRecords(records []coord.Record) int {
 	bytes, complete := record.HeaderBytes, 0
 	for i, r := range records {
 		bytes += recordOverheadBytes + len(r.Key) + len(r.Value)
-		if bytes > groupBatchBytesMax {
+		if bytes > coord.BatchBytesMax {
 			return cmp.Or(complete, i, 1)
 		}
 		if !r.WithNext {

@@ -147,14 +147,17 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	next := ShareState{Topic: s.Topic, Partition: s.Partition}
 	next.Snapshot, _ = copied.Snapshot()
 	next.Marks = copied.Marks()
+	var dead []share.DeadPage
 	if m.image.Finalized(meta.FeatureDeadJobs) {
-		g.dead.replace(c, s.id(), copied.DeadPages())
+		dead = g.dead.changesTo(s.id(), copied.DeadPages())
 		changed = changed || stored.Status(0, 0).Dead != copied.Status(0, 0).Dead
 	}
 	// After the promotion, a newer epoch could hide that the log has lost records.
 	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks) || !g.waiting.equal(s.id(), waiting)) {
 		s.ShareState, s.leaderEpoch, s.firstPartitions = next, mirroredEpoch, beganAsCopy
-		g.storeWithWaiting(c, s, g.waiting.changesTo(s.id(), waiting))
+		g.storeWithPages(c, s, dead, g.waiting.changesTo(s.id(), waiting))
+	} else {
+		g.dead.storeAround(c, s.id(), dead, 0, func() {})
 	}
 	result.Changed = result.Changed || changed
 	return nil

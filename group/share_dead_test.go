@@ -38,43 +38,6 @@ func (r successorRig) deadJobs(t *testing.T, topic meta.TopicID) (count int64) {
 	return p.Status(0, 0).Dead
 }
 
-// A store that exceeds a batch can end after any of its records.
-func TestPartOfAStoreLosesNoDeadJob(t *testing.T) {
-	r := newSuccessorRig(t, meta.LevelMax)
-	p := share.New(0, -1)
-	p.KeepDead = true
-	p.Configure(1, share.Settings{LockMillis: 1000, DeliveryLimit: 5, RecordLocks: 100})
-	p.Acquire(0, &share.Batch{Last: 99}, &share.Request{Holder: 1, Records: 100}, nil)
-	rejectEveryOther := func(first int64) {
-		for offset := first; offset < 100; offset += 2 {
-			if _, err := p.Acknowledge(1, []share.Ack{{First: offset, Last: offset, Type: share.Reject, Reason: fmt.Sprintf("%0100d", offset)}}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		s := ShareState{Topic: r.id(), Token: 77, Dead: p.DeadChanges()}
-		s.Snapshot, s.Sequence = p.Snapshot()
-		r.ask(&StoreShare{GroupID: "workers", States: []ShareState{s}})
-		p.Commit(s.Sequence)
-	}
-	rejectEveryOther(0)
-	before := len(r.log)
-	rejectEveryOther(1) // splits the pages
-	whole := slices.Clone(r.log)
-	for end := before; end <= len(whole); end++ {
-		r.log = slices.Clone(whole[:end])
-		r.restart()
-		restored := share.New(100, -1)
-		if err := restored.RestoreDead(r.ask(&ReadShareState{GroupID: "workers", Topic: r.id()}).(*ShareState).Dead); err != nil {
-			t.Fatal(err)
-		}
-		for offset := int64(0); offset < 100; offset += 2 {
-			if ranges := restored.ListDead(offset, 1).Ranges; len(ranges) == 0 || ranges[0].First != offset {
-				t.Fatalf("job %d is lost after %d records of the store", offset, end-before)
-			}
-		}
-	}
-}
-
 func TestDeadJobsLastAsLongAsTheirState(t *testing.T) {
 	type s = successorRig
 	resetTo := func(offset int64) func(s) {

@@ -12,6 +12,10 @@ import (
 
 // Each page of a share-partition's dead or waiting jobs is a record of its own. A step stores the changed pages and the
 // snapshot in one batch, so a job is always either in the snapshot or in a page.
+//
+// The pages of dead jobs can exceed a batch, and a crash can then keep only the first batches. In such a step, the pages
+// only gain jobs before the snapshot, and only lose jobs after it. Whichever snapshot survives, the pages thus have all
+// of its dead jobs. They may have others too, which share.Partition.RestoreDead drops.
 
 // deadJobsShare and waitingJobsShare are the parts of the groups' memory that one queue may fill with pages. A queue that
 // rejects or postpones records all the time must not keep other groups from joining or committing.
@@ -90,27 +94,54 @@ func (s *sharePages) storeChanges(c call, id sharePartitionID, changes []share.D
 	}
 }
 
-// inSafeOrder returns new pages first, and removals last. A dead job moves only to a new page or out of one that is
-// removed. If a store exceeds a batch, a crash can thus leave a job in two pages, which a load repairs, but not in none.
-func (s *sharePages) inSafeOrder(id sharePartitionID, changes []share.DeadPage) []share.DeadPage {
-	var added, changed, removed []share.DeadPage
+// recordBytesMax is at least what a record of the group takes in a batch, if it has that much variable data.
+func (g *shareGroup) recordBytesMax(dataBytes int) int {
+	const fixedBytesMax = 256 // includes the header of the batch
+	return fixedBytesMax + len(g.group.id) + dataBytes
+}
+
+// changeBytesMax is at least the size of the records that storeChanges writes.
+func (s *sharePages) changeBytesMax(id sharePartitionID, changes []share.DeadPage) (total int) {
 	for _, page := range changes {
-		switch {
-		case len(page.Data) == 0:
-			removed = append(removed, page)
-		case s.pages[id][page.ID] == nil:
-			added = append(added, page)
-		default:
-			changed = append(changed, page)
+		if !bytes.Equal(s.pages[id][page.ID], page.Data) {
+			total += s.group.recordBytesMax(len(page.Data))
 		}
 	}
-	return slices.Concat(added, changed, removed)
+	return total
+}
+
+// storeAround stores changes to the pages of dead jobs together with their state. storeState writes that state, in
+// records of at most stateBytes.
+func (s *sharePages) storeAround(c call, id sharePartitionID, changes []share.DeadPage, stateBytes int, storeState func()) {
+	if s.changeBytesMax(id, changes)+stateBytes <= coord.BatchBytesMax {
+		s.storeChanges(c, id, changes)
+		storeState()
+		return
+	}
+	storeAlone := func(page share.DeadPage) {
+		if !bytes.Equal(s.pages[id][page.ID], page.Data) {
+			s.storePage(c, id, page, false)
+		}
+	}
+	for _, page := range changes {
+		storeAlone(page.Including(s.pages[id][page.ID]))
+	}
+	storeState()
+	for _, page := range changes {
+		storeAlone(page)
+	}
 }
 
 func (s *sharePages) storePage(c call, id sharePartitionID, page share.DeadPage, withNext bool) {
 	s.put(id, page)
 	key := sharePageKey(s.keyType, s.group.group.id, id, page.ID)
 	c.effects.Append(coord.Record{Key: key, Value: encodeDeadPage(page.Data), TimestampMillis: c.nowMillis, WithNext: withNext})
+}
+
+// storeWithPages stores a state and the changes to its pages.
+func (g *shareGroup) storeWithPages(c call, s shareState, dead []share.DeadPage, waiting []share.WaitingPage) {
+	stateBytes := g.recordBytesMax(s.variableBytes()) + g.waiting.changeBytesMax(s.id(), waiting)
+	g.dead.storeAround(c, s.id(), dead, stateBytes, func() { g.storeWithWaiting(c, s, waiting) })
 }
 
 // storeWithWaiting stores a state and the changes to its pages of waiting jobs. The removals of obsolete pages come last,
@@ -136,9 +167,11 @@ func (g *shareGroup) storeWithWaiting(c call, s shareState, changes []share.Wait
 	}
 }
 
-// replace makes pages the only ones of a share-partition.
-func (s *sharePages) replace(c call, id sharePartitionID, pages []share.DeadPage) {
-	s.storeChanges(c, id, s.changesTo(id, pages))
+// removeAll removes the pages of a share-partition that has no state.
+func (s *sharePages) removeAll(c call, id sharePartitionID) {
+	for _, page := range s.changesTo(id, nil) {
+		s.storePage(c, id, page, false)
+	}
 }
 
 // changesTo returns the changes that make pages the only ones of a share-partition.
@@ -186,7 +219,7 @@ func (g *shareGroup) waitingFull(c call) bool {
 	return c.full || limit > 0 && int64(g.waiting.bytes) >= limit
 }
 
-// dropOrphanedPages removes the pages of the states that the log has lost. They would outlast the group's deletion.
+// dropOrphanedPages removes the pages of the states that the log has lost or deleted. They would outlast the group's deletion.
 func (g *shareGroup) dropOrphanedPages(c call) {
 	for _, s := range [...]*sharePages{&g.dead, &g.waiting} {
 		ids := slices.SortedFunc(maps.Keys(s.pages), func(a, b sharePartitionID) int {
@@ -194,7 +227,7 @@ func (g *shareGroup) dropOrphanedPages(c call) {
 		})
 		for _, id := range ids {
 			if !g.hasState(id.topic, id.partition) {
-				s.replace(c, id, nil)
+				s.removeAll(c, id)
 			}
 		}
 	}

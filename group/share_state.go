@@ -110,9 +110,9 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 			return false
 		}
 		g.heldBytes -= shareStateHeldBytes + s.variableBytes()
-		g.dead.replace(c, s.id(), nil)
-		g.waiting.replace(c, s.id(), nil)
-		c.store(shareStateKey(g.group.id, s.Topic, s.Partition), nil)
+		c.store(shareStateKey(g.group.id, s.Topic, s.Partition), nil) // first, since a load drops pages without a state
+		g.dead.removeAll(c, s.id())
+		g.waiting.removeAll(c, s.id())
 		return true
 	})
 }
@@ -237,10 +237,9 @@ func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
 	}
 	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
 		stored.inherit(g.machine.image)
-		g.dead.storeChanges(c, s.id(), g.dead.inSafeOrder(s.id(), s.Dead))
 		stored.ShareState = s
 		stored.Dead, stored.Waiting = nil, nil
-		g.storeWithWaiting(c, stored, s.Waiting)
+		g.storeWithPages(c, stored, s.Dead, s.Waiting)
 	}
 	return true
 }
@@ -356,12 +355,11 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		topic, _ := m.image.TopicByID(o.Topic)
 		s, _ := g.stateOf(topic, o.Partition)
 		reset := share.Reset(o.Offset, epoch, s.Marks, g.dead.list(s.id()))
-		g.dead.replace(c, s.id(), reset.DeadPages())
 		s.Snapshot, _ = reset.Snapshot()
 		s.Sequence = 0
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, reset.Marks()
 		s.firstPartitions, s.inherited = max(s.firstPartitions, 0), nil // no longer a copy
-		g.storeWithWaiting(c, s, g.waiting.changesTo(s.id(), nil))
+		g.storeWithPages(c, s, g.dead.changesTo(s.id(), reset.DeadPages()), g.waiting.changesTo(s.id(), nil))
 	}
 	return nil
 }

@@ -1,5 +1,8 @@
 package coord
 
+// BatchBytesMax is the size at which the records of a step go on in another batch.
+const BatchBytesMax = 512 << 10
+
 // Record is one record of a coordinator's log. Its slices belong to the log once it was
 // appended, and to the caller of Replay while loading: a machine that keeps
 // a part copies it.

@@ -68,6 +68,8 @@ type deadJobs struct {
 	// mixedIn counts the offsets that have joined a Mixed range without being dead, since TakeMixedIn.
 	mixedIn int64
 	changes pageChanges
+	// surplus says that the restored pages had more jobs than the ledger, as after a crash within a store.
+	surplus bool
 	// bulkPages counts towards bulkPagesMax until bulkSequence is committed.
 	bulkPages    int
 	bulkSequence uint64
@@ -335,7 +337,7 @@ func (p *Partition) DeadPages() (pages []DeadPage) {
 func (p *Partition) DeadChanges() []DeadPage { return p.kept.changes.list() }
 
 // RestoreDead takes the stored pages, in any order, after RestoreMarks. It drops the jobs that the queue has yet to
-// run, as after a reset.
+// run, as after a reset or a crash within a store, and those that the ledger has counted as removed.
 func (p *Partition) RestoreDead(stored []DeadPage) error {
 	var d deadJobs
 	for _, page := range stored {
@@ -352,13 +354,20 @@ func (p *Partition) RestoreDead(stored []DeadPage) error {
 	if len(d.pages) > 0 {
 		d.first = d.pages[0].first
 	}
-	counted, listed := p.deadCount(), p.kept.jobs
+	counted, listed, first := p.deadCount(), p.kept.jobs, p.kept.first
 	p.kept = d
 	for i := 1; i < len(d.pages); i++ {
 		if d.pages[i].first <= d.pages[i-1].last {
 			p.rebuildDeadPages()
 			break
 		}
+	}
+	p.kept.surplus = p.ledger.complete && p.kept.jobs > listed
+	if p.kept.surplus {
+		if listed == 0 {
+			first = p.next
+		}
+		p.forgetDead(Hole{0, first - 1})
 	}
 	p.ledger.unlisted = max(counted-p.kept.jobs, 0)
 	if p.kept.jobs < listed { // pages were lost or withheld
@@ -371,17 +380,22 @@ func (p *Partition) RestoreDead(stored []DeadPage) error {
 			unfinished = append(unfinished, Hole{r.first, r.last})
 		}
 	}
-	p.editDead(unfinished, func(runs []run, holes []Hole) []run { return without(runs, holes, true) })
+	p.forgetUnfinished(unfinished)
 	return nil
 }
 
-// rebuildDeadPages repairs pages that overlap, which they can if the offsets topic has lost some of its records.
+// forgetUnfinished removes the jobs in ascending holes, except from Mixed ranges, which can include unfinished jobs.
+func (p *Partition) forgetUnfinished(holes []Hole) {
+	p.editDead(holes, func(runs []run, holes []Hole) []run { return without(runs, holes, true) })
+}
+
+// rebuildDeadPages repairs pages that overlap, as after a crash within a store or a loss of records in the offsets topic.
 func (p *Partition) rebuildDeadPages() {
 	var all, disjoint []run
 	for _, page := range p.kept.pages {
 		all = append(all, page.decode()...)
 	}
-	slices.SortStableFunc(all, func(a, b run) int { return cmp.Compare(a.first, b.first) })
+	slices.SortStableFunc(all, byFirst)
 	var end int64
 	for _, r := range all {
 		if r.last >= end {

@@ -51,6 +51,29 @@ func (page DeadPage) decode() (runs []run) {
 	return runs
 }
 
+// Including returns the page with the jobs that only an earlier form of it has. The result may exceed the size of a page.
+func (page DeadPage) Including(earlier []byte) DeadPage {
+	if len(page.Data) == 0 {
+		return DeadPage{page.ID, earlier}
+	}
+	runs := page.decode()
+	dropped := without(DeadPage{Data: earlier}.decode(), holesOf(runs), false)
+	if len(dropped) == 0 {
+		return page
+	}
+	return newDeadPage(page.ID, joinRuns(slices.SortedFunc(slices.Values(append(runs, dropped...)), byFirst)), page.packed()).DeadPage
+}
+
+func byFirst(a, b run) int { return cmp.Compare(a.first, b.first) }
+
+func holesOf(runs []run) []Hole {
+	holes := make([]Hole, len(runs))
+	for i := range runs {
+		holes[i] = Hole{runs[i].first, runs[i].last}
+	}
+	return holes
+}
+
 type deadPage struct {
 	DeadPage
 	first, last int64
@@ -143,7 +166,7 @@ func (r *snapshotReader) bitmaps() (runs []run) {
 		}
 		r.rest = r.rest[size:]
 	}
-	slices.SortFunc(runs, func(a, b run) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(runs, byFirst)
 	for i := 1; i < len(runs); i++ {
 		r.failed = r.failed || runs[i].first <= runs[i-1].last
 	}

@@ -400,6 +400,9 @@ func (p *Partition) RestoreWaiting(stored []WaitingPage) {
 	p.order.stale = true
 	if want := &p.waiting; intact && w.jobs == want.jobs && w.first == want.first && w.last == want.last {
 		p.waiting = w
+		for i := 0; p.kept.surplus && i < len(w.pages); i++ {
+			p.forgetUnfinished(holesOf(w.pages[i].runs()))
+		}
 		return
 	}
 	possible := p.possiblyWaiting()
