@@ -1,5 +1,27 @@
 package console
 
+import (
+	"context"
+
+	"ringlog/admin/queueadmin"
+)
+
+// QueueDeletionWarning says what jobs the group of the form has in the topics that the user may describe, or is empty.
+func (r *request) QueueDeletionWarning() string {
+	id := r.form.Get("group")
+	if id == "" || !r.seesGroup(id) {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, peerTimeout)
+	defer cancel()
+	q, err := r.console.Broker().DescribeQueue(ctx, id)
+	if err != nil { // a consumer group has no jobs, and a broker that is down must not prevent a deletion
+		return ""
+	}
+	row, _ := newQueueRow(q, r.seesTopic)
+	return queueadmin.QueueWarning(id, row.unfinished(), row.Dead)
+}
+
 func deleteGroupCommand(r *request) commandLine {
 	return cli("group", "delete").operands(r.form.Get("group"))
 }

@@ -35,6 +35,8 @@ type queueCounts struct {
 	Error string `json:"error,omitempty"`
 }
 
+func (c queueCounts) unfinished() int64 { return c.Waiting + c.InFlight + c.BackedOff }
+
 type queueRow struct {
 	Group           string `json:"group"`
 	State           string `json:"state"`
@@ -142,7 +144,7 @@ func (c *Console) jobsIn(r *request, topic string) *queueadmin.TopicJobs {
 	_ = calls.Wait() // no call returns an error
 	jobs := new(queueadmin.TopicJobs)
 	for _, row := range rows {
-		jobs.Add(row.Group, row.Waiting+row.InFlight+row.BackedOff, row.Dead)
+		jobs.Add(row.Group, row.unfinished(), row.Dead)
 	}
 	return jobs
 }

@@ -25,7 +25,7 @@ const (
 func WarnOfDeletion(ctx context.Context, client *kgo.Client, topics ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, reqtimeout.Of(client))
 	defer cancel()
-	queues := describeBacklogs(ctx, client)
+	queues := describeBacklogs(ctx, client, anyQueue)
 	for _, topic := range topics {
 		var writers []string
 		var jobs TopicJobs
@@ -34,12 +34,9 @@ func WarnOfDeletion(ctx context.Context, client *kgo.Client, topics ...string) (
 				writers = append(writers, q.Group)
 			}
 			for _, p := range q.Partitions {
-				switch {
-				case p.Topic != topic:
-				case p.Counts != nil:
-					jobs.Add(q.Group, p.Waiting+p.InFlight+p.BackedOff, p.Dead)
-				case p.Lag != nil:
-					jobs.Add(q.Group, *p.Lag, 0)
+				if p.Topic == topic {
+					unfinished, dead := p.jobs()
+					jobs.Add(q.Group, unfinished, dead)
 				}
 			}
 		}
@@ -48,10 +45,54 @@ func WarnOfDeletion(ctx context.Context, client *kgo.Client, topics ...string) (
 	return slices.DeleteFunc(warnings, func(warning string) bool { return warning == "" })
 }
 
-// describeBacklogs returns the queues that it can describe, in the order of their names.
-func describeBacklogs(ctx context.Context, client *kgo.Client) []*Queue {
+// WarnOfQueueDeletion says what jobs the deletion of groups would discard. It leaves out the groups that are no queues or
+// have workers, and otherwise knows as much as WarnOfDeletion.
+func WarnOfQueueDeletion(ctx context.Context, client *kgo.Client, groups ...string) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, reqtimeout.Of(client))
+	defer cancel()
+	named := map[string]bool{}
+	for _, group := range groups {
+		named[group] = true
+	}
+	deletable := func(g kadm.ListedGroup) bool { return named[g.Group] && g.State == "Empty" }
+	for _, q := range describeBacklogs(ctx, client, deletable) {
+		unfinished, dead := q.jobs()
+		if warning := QueueWarning(q.Group, unfinished, dead); warning != "" {
+			warnings = append(warnings, warning)
+		}
+	}
+	return warnings
+}
+
+// QueueWarning is the warning before the deletion of a queue, or "" if it has no jobs.
+func QueueWarning(queue string, unfinished, dead int64) string {
+	if unfinished+dead == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Queue %q has jobs: %s. Their records stay in the log, but nothing will say which of them have yet to run.", queue, jobCounts(unfinished, dead))
+}
+
+func jobCounts(unfinished, dead int64) string {
+	return fmt.Sprintf("%d unfinished and %d dead", unfinished, dead)
+}
+
+// jobs returns 0 for what is not known. A job that waits for its dead letter counts as dead.
+func (b Backlog) jobs() (unfinished, dead int64) {
+	switch {
+	case b.Counts != nil:
+		return b.Waiting + b.InFlight + b.BackedOff, b.Dead
+	case b.Lag != nil:
+		return *b.Lag, 0
+	}
+	return 0, 0
+}
+
+func anyQueue(kadm.ListedGroup) bool { return true }
+
+// describeBacklogs returns the wanted queues that it can describe, in the order of their names.
+func describeBacklogs(ctx context.Context, client *kgo.Client, wanted func(kadm.ListedGroup) bool) []*Queue {
 	listed, _ := kadm.NewClient(client).ListGroupsByType(ctx, []string{GroupType})
-	groups := listed.Groups()
+	groups := slices.DeleteFunc(listed.Groups(), func(group string) bool { return !wanted(listed[group]) })
 	queues := make([]*Queue, len(groups))
 	var calls errgroup.Group
 	calls.SetLimit(queuesAtOnce)
@@ -88,7 +129,7 @@ func (j *TopicJobs) Warning(topic string) string {
 	if len(j.queues) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s has jobs of %s: %d unfinished and %d dead. They are deleted with the topic.", topic, nameQueues(j.queues), j.unfinished, j.dead)
+	return fmt.Sprintf("%s has jobs of %s: %s. They are deleted with the topic.", topic, nameQueues(j.queues), jobCounts(j.unfinished, j.dead))
 }
 
 // LetterTopicWarning is the warning before the deletion of the dead-letter topic of some queues, or "" for none.

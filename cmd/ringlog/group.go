@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/queueadmin"
 	"ringlog/internal/base/bulk"
 	"ringlog/meta"
 )
@@ -127,8 +129,11 @@ On a terminal, asks for confirmation if a group has offsets or is a queue.`,
 	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if a group does not exist")
 	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 			app.awaitCoordinators(ctx, admin, groups...)
+			for _, warning := range queueadmin.WarnOfQueueDeletion(ctx, client, groups...) {
+				fmt.Fprintln(app.errorOutput, "warning:", warning)
+			}
 			if app.interactive && !yes {
 				if err := app.confirmGroupDeletion(ctx, admin, groups); err != nil {
 					return err

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/queueadmin"
 	"ringlog/internal/base/seek"
 )
 
@@ -91,6 +92,7 @@ func (app *application) trim(ctx context.Context, client *kgo.Client, admin *kad
 	}
 	report := trimReport{Topic: topic}
 	var records int64
+	trimmed := map[int32]queueadmin.TrimmedRange{}
 	for _, partition := range slices.Sorted(maps.Keys(spans)) {
 		s := spans[partition]
 		if to.Kind == seek.Offset && s.end > s.logEnd {
@@ -99,6 +101,10 @@ func (app *application) trim(ctx context.Context, client *kgo.Client, admin *kad
 		}
 		report.Partitions = append(report.Partitions, trimmedPartition{partition, s.next, max(s.next, s.end)})
 		records += max(s.end-s.next, 0)
+		trimmed[partition] = queueadmin.TrimmedRange{From: s.next, To: s.end}
+	}
+	if warning := queueadmin.WarnOfTrim(ctx, client, topic, trimmed); warning != "" {
+		fmt.Fprintln(app.errorOutput, "warning:", warning)
 	}
 	if f.dryRun {
 		fmt.Fprintln(app.errorOutput, "dry run: nothing was deleted")
