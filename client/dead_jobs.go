@@ -53,6 +53,8 @@ const (
 	Redriven = RedriveOutcome(share.OutcomeRedriven)
 	// NotDead jobs are unfinished or done, for example after another re-drive, or belong to a topic that was deleted.
 	NotDead = RedriveOutcome(share.OutcomeNotDead)
+	// NoSuchJob is for an offset at or beyond the end of its partition. Redrive then returns ErrInvalidRequest.
+	NoSuchJob = RedriveOutcome(share.OutcomeNoSuchJob)
 	// RecordRemoved jobs have lost their record, for example to retention.
 	RecordRemoved = RedriveOutcome(share.OutcomeRemoved)
 	// NotReached jobs are unchanged, because the re-drive failed first.
@@ -93,6 +95,9 @@ func (c *Client) Redrive(ctx context.Context, queue string, jobs ...DeadJob) ([]
 	}
 	if err == nil {
 		err = run.RunKept(ctx, q, q.partitions, selection)
+	}
+	if err == nil {
+		err = q.checkEnds(ctx, run, selection)
 	}
 	outcomes := make([]RedriveOutcome, len(jobs))
 	for i, result := range run.Results(selection) {
@@ -184,6 +189,28 @@ func (q *deadJobs) selectPartitions(ctx context.Context, jobs []DeadJob) error {
 			id = cmp.Or(id, topic.ID)
 		}
 		q.add(job.Topic, wire.Partition{Topic: id, Number: job.Partition})
+	}
+	return nil
+}
+
+// checkEnds fails if a selected job does not exist. A job of a deleted topic, or of a topic whose ends cannot be
+// looked up, is only not dead.
+func (q *deadJobs) checkEnds(ctx context.Context, run *redrive.Job, selection redrive.Selection) error {
+	ends := map[string][]int64{}
+	err := run.CheckEnds(selection, func(s share.Source) (int64, bool) {
+		if id := q.topicIDs[s.Topic]; s.TopicID != "" && s.TopicID != string(id[:]) {
+			return 0, false
+		}
+		if _, asked := ends[s.Topic]; !asked {
+			ends[s.Topic], _ = q.client.Offsets(ctx, s.Topic, Latest())
+		}
+		if int(s.Partition) >= len(ends[s.Topic]) {
+			return 0, false
+		}
+		return ends[s.Topic][s.Partition], true
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	}
 	return nil
 }

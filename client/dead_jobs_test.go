@@ -73,8 +73,11 @@ func (f adminFixture) redrivesSome() {
 	f.wantOutcomes(f.Client, dead[1:2], client.Redriven)
 	f.finishJobs(1, nil)
 	f.trim(f.p0, 1)
-	f.wantOutcomes(f.Client, []client.DeadJob{{TopicPartition: f.p1, Offset: 2}, dead[0], dead[1], dead[2], {TopicPartition: f.p1, Offset: 99}},
-		client.Redriven, client.RecordRemoved, client.NotDead, client.Redriven, client.NotDead)
+	f.wantOutcomes(f.Client, []client.DeadJob{{TopicPartition: f.p1, Offset: 2}, dead[0], dead[1], dead[2]},
+		client.Redriven, client.RecordRemoved, client.NotDead, client.Redriven)
+	outcomes, err := f.Redrive(f.ctx, f.topic, dead[2], client.DeadJob{TopicPartition: f.p1, Offset: 3})
+	f.wantErr(err, client.ErrInvalidRequest)
+	f.wantEqual(outcomes, []client.RedriveOutcome{client.NotDead, client.NoSuchJob})
 	f.wantEqual(f.deadJobs(), dead[3:5])
 	f.finishJobs(2, nil)
 }

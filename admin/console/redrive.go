@@ -149,7 +149,7 @@ var outcomeLabels = []struct {
 	label   string
 }{
 	{share.OutcomeRedriven, "Re-driven"}, {share.OutcomeUnknown, "Perhaps re-driven"}, {share.OutcomeNotReached, "Still dead"},
-	{share.OutcomeNotDead, "Not dead"}, {share.OutcomeRemoved, "No longer in the log"},
+	{share.OutcomeNotDead, "Not dead"}, {share.OutcomeRemoved, "No longer in the log"}, {share.OutcomeNoSuchJob, "No such job"},
 }
 
 // withResults adds to the error of a re-drive what has happened to each job, unless it has reached none.

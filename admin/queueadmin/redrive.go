@@ -22,15 +22,21 @@ import (
 const RedriveFetchBytes = 64 << 10
 
 // Redrive runs a job. republishTo, unless empty, receives copies of the records whose source has expired.
+// Only one run at a time may do that, and others can fail with ErrRepublishing meanwhile.
 // The client must keep control records and consume nothing else.
 func Redrive(ctx context.Context, client *kgo.Client, job *redrive.Job, republishTo string) error {
 	c := &cluster{Job: job, client: client, admin: kadm.NewClient(client), republishTo: republishTo, reading: -1,
 		sources: map[string]sourceTopic{}, producers: map[uint8]*kgo.Client{}}
-	err := job.Run(ctx, c)
-	for _, producer := range c.producers {
-		producer.Close()
+	defer func() {
+		for _, producer := range c.producers {
+			producer.Close()
+		}
+	}()
+	if republishTo == "" || !job.Execute {
+		return job.Run(ctx, c)
 	}
-	return err
+	c.lock = &republishLock{client: client}
+	return c.lock.holding(ctx, job, func(ctx context.Context) error { return job.Run(ctx, c) })
 }
 
 // cluster implements redrive.Cluster.
@@ -39,8 +45,9 @@ type cluster struct {
 	client      *kgo.Client
 	admin       *kadm.Client
 	republishTo string
-	reading     int32 // the partition that the client consumes
-	next        int64 // the offset that it returns next
+	lock        *republishLock // nil unless the run republishes
+	reading     int32          // the partition that the client consumes
+	next        int64          // the offset that it returns next
 	sources     map[string]sourceTopic
 	producers   map[uint8]*kgo.Client // by codec
 }
@@ -147,12 +154,36 @@ func (c *cluster) Positions(ctx context.Context) (map[int32]redrive.Position, er
 	return positions, nil
 }
 
+// SavePosition commits as the holder of the lock, if the run has that.
 func (c *cluster) SavePosition(ctx context.Context, partition int32, p redrive.Position) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
-	var offsets kadm.Offsets
-	offsets.Add(kadm.Offset{Topic: c.DeadLetterTopic, Partition: partition, At: p.Next, LeaderEpoch: -1, Metadata: p.Last})
-	return c.admin.CommitAllOffsets(ctx, redrive.PositionGroup(c.Group), offsets)
+	topics, err := c.admin.ListTopics(ctx, c.DeadLetterTopic)
+	if err = cmp.Or(err, topics.Error()); err != nil {
+		return err
+	}
+	request := kmsg.NewOffsetCommitRequest()
+	request.Group = redrive.PositionGroup(c.Group)
+	request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: c.DeadLetterTopic, TopicID: topics[c.DeadLetterTopic].ID,
+		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: p.Next, LeaderEpoch: -1, Metadata: &p.Last}}}}
+	fenced := ErrRepublishing
+	if c.lock != nil {
+		request.Generation, request.MemberID, request.InstanceID = c.lock.generation, c.lock.member, &c.lock.instance
+		fenced = errLockLost
+	}
+	response, err := request.RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	for _, topic := range response.Topics {
+		for _, committed := range topic.Partitions {
+			err = cmp.Or(err, kerr.ErrorForCode(committed.ErrorCode))
+		}
+	}
+	if isFenced(err) {
+		return fenced
+	}
+	return err
 }
 
 func (c *cluster) Source(ctx context.Context, name string, partition int32) (id string, start int64, err error) {

@@ -80,6 +80,7 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		return err
 	}
 	needsLetters = needsLetters || q.Counts != nil && q.DeadUnlisted > 0
+	r.Republishes = to != ""
 	r.HoldExpired = q.ListsAllDeadJobs && (q.Counts == nil || q.DeadUnlisted == 0) && !r.Again && !r.EarlierTopic && to == ""
 	letters := func() error {
 		if r.DeadLetterTopic == "" {
@@ -107,7 +108,9 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 	}
 	switch {
 	case errors.Is(err, redrive.ErrExpired):
-		return &failure{exitNotFound, err, expiredHint}
+		return &failure{exitNotFound, err, expiredHint(r)}
+	case errors.Is(err, queueadmin.ErrRepublishing):
+		return &failure{exitRefused, err, "repeat the command when that run has ended; one that was killed counts for about 10 seconds more"}
 	case errors.Is(err, redrive.ErrQueueFull):
 		return &failure{exitRefused, err, "start workers and repeat the command; it continues where it stopped"}
 	case errors.Is(err, redrive.ErrPosition):
@@ -116,7 +119,12 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 	return err
 }
 
-const expiredHint = "republish copies with --to TOPIC, or pass over such letters with --skip-expired"
+func expiredHint(r *redrive.Job) string {
+	if r.CopiesMayRemain() {
+		return "republish copies with --to TOPIC, or pass over such letters with --skip-expired"
+	}
+	return "a letter without a copy cannot be republished; to give up such jobs, add --skip-expired"
+}
 
 // isUnreadable reports whether a topic or group is missing or denied.
 func isUnreadable(err error) bool {
@@ -143,7 +151,7 @@ func checkSelection(ctx context.Context, admin *kadm.Client, r *redrive.Job, q *
 		return nil
 	}
 	hint := "to list the dead jobs: ringlog queue redrive " + printable(r.Group)
-	if unknown := findUnknownSource(ctx, admin, q, r.Results(selection)); unknown != nil {
+	if unknown := findUnknownSource(ctx, admin, r, q, selection); unknown != nil {
 		return &failure{exitNotFound, fmt.Errorf("%d re-driven; %w", r.Redriven, unknown), hint}
 	}
 	if r.DeadLetterTopic != "" && !r.Again {
@@ -152,10 +160,10 @@ func checkSelection(ctx context.Context, admin *kadm.Client, r *redrive.Job, q *
 	return &failure{exitRefused, err, hint}
 }
 
-// findUnknownSource returns an error for the first result that is not dead because the queue has no such job.
-func findUnknownSource(ctx context.Context, admin *kadm.Client, q *queueadmin.Queue, results []redrive.Result) error {
+// findUnknownSource returns an error for a selected record that is not dead because the queue has no such job.
+func findUnknownSource(ctx context.Context, admin *kadm.Client, r *redrive.Job, q *queueadmin.Queue, selection redrive.Selection) error {
 	ends := map[string]map[int32]kadm.ListedOffset{}
-	for _, job := range results {
+	for _, job := range r.Results(selection) {
 		if job.Outcome != share.OutcomeNotDead {
 			continue
 		}
@@ -169,16 +177,14 @@ func findUnknownSource(ctx context.Context, admin *kadm.Client, q *queueadmin.Qu
 			}
 			ends[job.Topic] = listed[job.Topic]
 		}
-		switch end, exists := ends[job.Topic][job.Partition]; {
+		switch _, exists := ends[job.Topic][job.Partition]; {
 		case !exists:
 			return fmt.Errorf("topic %q has no partition %d", job.Topic, job.Partition)
 		case !slices.ContainsFunc(q.Partitions, func(p queueadmin.Partition) bool { return p.Topic == job.Topic }):
 			return fmt.Errorf("queue %q does not read topic %q", q.Group, job.Topic)
-		case job.Offset >= end.Offset:
-			return fmt.Errorf("%s-%d has no offset %d: its log ends at %d", job.Topic, job.Partition, job.Offset, end.Offset)
 		}
 	}
-	return nil
+	return r.CheckEnds(selection, func(s share.Source) (int64, bool) { return ends[s.Topic][s.Partition].Offset, true })
 }
 
 // redriveReport is the output of queue redrive.
@@ -302,7 +308,7 @@ func (app *application) printRedrive(r redriveReport, failed bool) {
 		if r.HoldExpired {
 			effect = "re-drives the other jobs"
 		}
-		fmt.Fprintf(app.errorOutput, "warning: %v; --execute %s, and exits with %d\n%s\n", err, effect, exitNotFound, expiredHint)
+		fmt.Fprintf(app.errorOutput, "warning: %v; --execute %s, and exits with %d\n%s\n", err, effect, exitNotFound, expiredHint(r.Job))
 	}
 	if !r.Execute {
 		fmt.Fprintln(app.errorOutput, "nothing was changed: to re-drive, add --execute")

@@ -26,7 +26,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		if err := o.authorize(meta.OpRead, meta.ACLGroup, job.Group); err != nil {
 			return err
 		}
-		c, selected := &letterCluster{g: o.g, caller: o.caller, job: job, sources: map[string]*broker.Topic{}}, map[share.Source]bool{}
+		c := &letterCluster{g: o.g, caller: o.caller, job: job, sources: map[string]*broker.Topic{}}
 		for _, s := range sources {
 			if c.sources[s.Topic] == nil {
 				if c.sources[s.Topic], err = o.topic(meta.OpRead, s.Topic); err != nil {
@@ -43,22 +43,50 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		if err := c.redriveKept(ctx, sources); err != nil {
 			return redriveFailure(job, err)
 		}
-		for _, s := range job.Undecided(sources) {
-			selected[c.selectionKey(s)] = true
-		}
-		if len(selected) == 0 {
-			return nil
-		}
-		if c.letters, err = o.deadLetterTopic(ctx, job.Group); c.letters == nil {
+		if err := o.redriveLetters(ctx, c, job.Undecided(sources)); err != nil {
 			return err
 		}
-		position := redrive.PositionGroup(job.Group)
-		job.KeepPosition = !o.caller.Allows(meta.OpRead, meta.ACLGroup, position) || o.authorize(meta.OpRead, meta.ACLGroup, position) != nil
-		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
-			return c.sources[s.Topic] != nil && selected[c.selectionKey(s)]
+		if err := job.CheckEnds(sources, c.sourceEnds(ctx)); err != nil {
+			return fail(extension.ErrNotFound, "%d re-driven; %v", job.Redriven, err)
 		}
-		return redriveFailure(job, job.Run(ctx, c))
+		return nil
 	})
+}
+
+// redriveLetters runs the job on the letters of sources, if the queue has a dead-letter topic.
+func (o *Operator) redriveLetters(ctx context.Context, c *letterCluster, sources []share.Source) (err error) {
+	job, selected := c.job, map[share.Source]bool{}
+	for _, s := range sources {
+		selected[c.selectionKey(s)] = true
+	}
+	if len(selected) == 0 {
+		return nil
+	}
+	if c.letters, err = o.deadLetterTopic(ctx, job.Group); c.letters == nil {
+		return err
+	}
+	position := redrive.PositionGroup(job.Group)
+	job.KeepPosition = !o.caller.Allows(meta.OpRead, meta.ACLGroup, position) || o.authorize(meta.OpRead, meta.ACLGroup, position) != nil
+	job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
+		return c.sources[s.Topic] != nil && selected[c.selectionKey(s)]
+	}
+	return redriveFailure(job, job.Run(ctx, c))
+}
+
+// sourceEnds returns a function that looks up the end of a source's partition. It asks once for each partition.
+func (c *letterCluster) sourceEnds(ctx context.Context) func(share.Source) (int64, bool) {
+	ends := map[broker.SharePartition]int64{}
+	return func(s share.Source) (int64, bool) {
+		topic := c.sources[s.Topic]
+		id := broker.SharePartition{Topic: topic.ID, Partition: s.Partition}
+		if _, asked := ends[id]; !asked {
+			ends[id] = -1
+			if response, err := c.g.fetch(ctx, topic, fetchRequest{Topic: topic.ID, Partition: s.Partition, Offset: extension.Latest, BytesMax: pageBytesMax, Uncommitted: true}); err == nil {
+				ends[id] = response.Body.Offset
+			}
+		}
+		return ends[id], ends[id] >= 0
+	}
 }
 
 func redriveFailure(job *redrive.Job, err error) error {
@@ -192,6 +220,9 @@ func (c *letterCluster) Positions(ctx context.Context) (map[int32]redrive.Positi
 
 func (c *letterCluster) SavePosition(ctx context.Context, partition int32, p redrive.Position) error {
 	_, err := c.atPosition(ctx, c.g.calls.commit, groupOffsets{Positions: []extension.Position{{Partition: partition, Offset: p.Next}}, Metadata: map[int32]string{partition: p.Last}})
+	if err != nil && translate(err).Code == extension.ErrConflict { // the group has a member, which only such a run is
+		return fail(extension.ErrConflict, "another re-drive of the queue is republishing copies")
+	}
 	return err
 }
 

@@ -94,6 +94,8 @@ type Job struct {
 	KeepPosition bool `json:"-"`
 	// SkipExpired passes over the letters whose source has expired and that are not republished.
 	SkipExpired bool `json:"-"`
+	// Republishes says that each letter with a copy has Letter.Republish.
+	Republishes bool `json:"-"`
 	// HoldExpired makes Run go on after such a letter, leave the position before it, and return ErrExpired at the end.
 	// The next run reads the later letters again, so the queue must list all dead jobs, and none may be republished.
 	HoldExpired bool `json:"-"`
@@ -110,10 +112,18 @@ type Job struct {
 	adoption *adoption
 	// expiredErr is for the first letter that fails a run because its source has expired.
 	expiredErr error
+	// expiredCopy says that such a letter has a copy.
+	expiredCopy bool
 }
 
 // ExpiredError returns the ErrExpired with which a dry run would have ended if it had been executed, or nil.
 func (j *Job) ExpiredError() error { return j.expiredErr }
+
+// CopiesMayRemain reports, after an ErrExpired, whether a run that republishes could save more jobs than this one.
+func (j *Job) CopiesMayRemain() bool {
+	stopped := j.Execute && !j.HoldExpired // later letters were not read
+	return !j.Republishes && (j.expiredCopy || stopped)
+}
 
 // Tally counts what happened, or would happen, to dead jobs and the records of a dead-letter topic.
 type Tally struct {
@@ -382,7 +392,11 @@ func (r *run) republish(ctx context.Context, l Letter) error {
 	case l.Republish == nil && !r.SkipExpired && r.Selects == nil:
 		if r.expiredErr == nil {
 			r.expiredErr = fmt.Errorf("dead letter %d of %s-%d: %w", l.Offset, r.DeadLetterTopic, r.partition, ErrExpired)
+			if !l.Source.Copied {
+				r.expiredErr = fmt.Errorf("%w, and the letter has no copy of it", r.expiredErr)
+			}
 		}
+		r.expiredCopy = r.expiredCopy || l.Source.Copied
 		if r.Execute && !r.HoldExpired {
 			return r.expiredErr
 		}

@@ -2,6 +2,7 @@ package redrive
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math/bits"
 	"slices"
@@ -83,6 +84,22 @@ func (j *Job) Results(selection Selection) []Result {
 		results[i] = Result{s.Topic, s.Partition, s.Offset, cmp.Or(outcome, share.OutcomeNotDead)}
 	}
 	return results
+}
+
+// CheckEnds finds the selected jobs that are not dead because their partition ends before them. It gives them
+// share.OutcomeNoSuchJob, and returns an error for the first. end is called only for jobs that are not dead.
+func (j *Job) CheckEnds(selection Selection, end func(share.Source) (offset int64, known bool)) (err error) {
+	for i, result := range j.Results(selection) {
+		if result.Outcome != share.OutcomeNotDead {
+			continue
+		}
+		s := selection[i]
+		if offset, known := end(s); known && s.Offset >= offset {
+			j.note(idOf(s), share.OutcomeNoSuchJob, true)
+			err = cmp.Or(err, fmt.Errorf("%s-%d has no offset %d: its log ends at %d", s.Topic, s.Partition, s.Offset, offset))
+		}
+	}
+	return err
 }
 
 // Undecided returns the part of a selection that RunKept has left to the dead letters.

@@ -68,6 +68,8 @@ const (
 	OutcomeRedriven Outcome = "redriven"
 	// OutcomeNotDead is unfinished, done or was re-driven before.
 	OutcomeNotDead Outcome = "not_dead"
+	// OutcomeNoSuchJob lies beyond the end of its partition.
+	OutcomeNoSuchJob Outcome = "no_such_job"
 	// OutcomeRemoved has lost its record.
 	OutcomeRemoved Outcome = "removed"
 	// OutcomeNotReached comes after the point at which the re-drive stopped.

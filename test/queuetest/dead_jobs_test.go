@@ -2,6 +2,7 @@ package queuetest
 
 import (
 	"context"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -112,6 +113,33 @@ func (s site) testDeletionOfATopicWithJobs(t *testing.T) {
 	q.wantFailure("topic delete NAME", 0, `doomed has jobs of queue "doomed"`, warning)
 }
 
+func (s site) testTrimOfJobs(t *testing.T) {
+	q := s.newQueue(t, "trimmed", 1)
+	q.produce("done")
+	q.wantLines(drain, "done")
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.produce("c", "d", "e")
+	if _, warnings, _ := q.try("topic trim NAME --to 1 --dry-run"); strings.Contains(warnings, "jobs") {
+		t.Errorf("the trim of a finished job: %s", warnings)
+	}
+	q.wantFailure("topic trim NAME --to 2 --dry-run", 0, `jobs of queue "trimmed": 0 unfinished and 1 dead`)
+	q.wantFailure("topic trim NAME --to 4 --yes", 0, ": 1 unfinished and 2 dead")
+	wantText(t, q.run("queue describe NAME --json"), `"dead": 0, "lost": 1, "dead_removed": 2`)
+	q.wantFailure("topic trim NAME --to end --yes", 0, ": 2 unfinished and 0 dead")
+}
+
+func (s site) testDeletionOfAQueueWithJobs(t *testing.T) {
+	q := s.newQueue(t, "dropped", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.produce("c", "d", "e")
+	q.await("the worker to leave", func(d *queueadmin.Queue) bool { return len(d.Workers) == 0 })
+	const warning = "has jobs: 3 unfinished and 2 dead"
+	wantText(t, s.getPage(q, "/ui/delete-group?group=dropped&queue=true"), warning)
+	q.wantFailure("group delete NAME", 0, warning)
+}
+
 func (s site) testRedrivePastExpiredLetters(t *testing.T) {
 	q := s.newQueue(t, "halved", 1)
 	q.produce("a", "b", "c", "d", "e")
@@ -141,4 +169,6 @@ func (s site) testRedriveOfUnknownSources(t *testing.T) {
 	} {
 		q.wantFailure("queue redrive NAME --execute --source "+source, 4, message)
 	}
+	s.redriveInConsole(q, "source=NAME:0:0&source=NAME:0:1", http.StatusNotFound, "has no offset 1: its log ends at 1", "Re-driven: unknown:0:0. No such job: unknown:0:1")
+	s.redriveInConsole(q, "source=NAME:0:0", http.StatusConflict, "Not dead: unknown:0:0")
 }

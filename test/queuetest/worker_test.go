@@ -45,6 +45,8 @@ func TestOneBroker(t *testing.T) {
 		"aged dead jobs": s.testRetentionOfDeadJobs, "idle dead jobs": s.testRetentionInAnIdleQueue, "deleted letters": s.testDeletedDeadLetterTopic,
 		"partial redrive": s.testPartialRedrive, "position lag": s.testRedrivePositionHasNoLag,
 		"misspelled letters": s.testMisspelledDeadLetterTopic, "deleted jobs": s.testDeletionOfATopicWithJobs,
+		"concurrent copies": s.testConcurrentRepublishing, "held position": s.testRedriveWhileAnotherRepublishes, "no copies": s.testRepublishingWithoutCopies,
+		"trimmed jobs": s.testTrimOfJobs, "deleted queue": s.testDeletionOfAQueueWithJobs,
 		"expired letters": s.testRedrivePastExpiredLetters, "unknown sources": s.testRedriveOfUnknownSources,
 	} {
 		t.Run(name, func(t *testing.T) {
