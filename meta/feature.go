@@ -59,6 +59,7 @@ const (
 	FeatureWaitingJobs
 	FeatureDeadList
 	FeatureEndedLogins
+	FeatureSecurityNotes
 	featureCount
 )
 
@@ -138,6 +139,8 @@ var featureTable = [featureCount]struct {
 	FeatureWaitingJobs: {"waiting-jobs", 7, whenFinalized, "Jobs that are postponed or wait for a retry do not count toward a queue's limit of record locks"},
 	FeatureDeadList:    {"dead-list", 7, whenFinalized, "A queue lists every dead job, also if it has a dead-letter topic, and counts those that retention removes"},
 	FeatureEndedLogins: {"ended-logins", 7, whenFinalized, "Every node closes the connections of a password that the command or the console has replaced"},
+
+	FeatureSecurityNotes: {"security-notes", 7, whenFinalized, "A node detects corruption in its record that only some listeners had a login, or that it was meant to be open"},
 }
 
 // Features returns all features in the order of their levels.

@@ -82,6 +82,7 @@ type securityGuard struct {
 	settled   bool           // Settle has passed its checks
 	shared    bool           // the metadata has, or had, this node's record
 	complete  bool           // own was advanced with meta.FeatureDefaultSecurity
+	version2  bool           // meta.FeatureSecurityNotes is finalized
 }
 
 // newcomerPrefix marks the elements of a handshake that bind only a newcomer. Older releases ignore them.
@@ -118,6 +119,12 @@ func (g *securityGuard) fileRecord() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return latestOf(g.own, g.notes).String()
+}
+
+func (g *securityGuard) fileText() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return encodeSecurityFile(latestOf(g.own, g.notes), g.version2)
 }
 
 // Announce implements cluster.SecurityGuard. It includes removals, so that a new node knows which numbers are used.
@@ -188,6 +195,7 @@ func (g *securityGuard) followLevel(image *meta.Image) {
 	g.mu.Lock()
 	before, notesBefore := g.own, g.notes
 	if g.settled {
+		g.version2 = image.Finalized(meta.FeatureSecurityNotes) // the writers notice the change
 		g.notes = g.policy.advanceNotes(g.notes, image.Access())
 	}
 	if g.settled && !g.complete && image.Finalized(meta.FeatureDefaultSecurity) {
@@ -223,6 +231,7 @@ func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared
 func (g *securityGuard) record(image *meta.Image, own securityRecord, others []securityRecord) {
 	g.own = g.policy.at(image).advance(own, others)
 	g.settled, g.complete = true, image.Finalized(meta.FeatureDefaultSecurity)
+	g.version2 = image.Finalized(meta.FeatureSecurityNotes)
 }
 
 // load checks what the node has stored.

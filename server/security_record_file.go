@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,19 +14,11 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-const (
-	securityHeader = "ringlog security 1\n"
-	// securityRetryInterval is how soon a disk that was full or offline gets the file.
-	securityRetryInterval = 5 * time.Second
-)
+// securityRetryInterval is how soon a disk that was full or offline gets the file.
+const securityRetryInterval = 5 * time.Second
 
 // errSecurityLookup means that a directory may or may not have the file.
 var errSecurityLookup = errors.New("cannot look up " + nodedir.Security)
-
-func securityFileText(record string) string {
-	text := securityHeader + record + "\n"
-	return fmt.Sprintf("%s%08x\n", text, crc32.ChecksumIEEE([]byte(text)))
-}
 
 // readSecurityFile returns nil if the file is known not to exist.
 func readSecurityFile(dir string) (securityRecord, error) {
@@ -42,11 +32,11 @@ func readSecurityFile(dir string) (securityRecord, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %s: %w", path, err)
 	}
-	record, _, _ := strings.Cut(strings.TrimPrefix(text, securityHeader), "\n")
-	if !strings.HasPrefix(text, securityFileText(record)) {
+	record, ok := decodeSecurityFile(text)
+	if !ok {
 		return nil, fmt.Errorf("%s is corrupt or from a newer release", path)
 	}
-	return parseSecurityRecord(splitList(record)), nil
+	return record, nil
 }
 
 // readSecurityFiles takes a failing disk offline, so the disk is checked when it returns.
@@ -87,14 +77,14 @@ func stageSecurity(staging, source, target string) error {
 	case damage != nil:
 		return unknownSecurity(damage)
 	case len(merged) > 0:
-		return nodedir.WriteFile(filepath.Join(staging, nodedir.Security), securityFileText(merged.String()))
+		return nodedir.WriteFile(filepath.Join(staging, nodedir.Security), encodeSecurityFile(merged, false))
 	}
 	return nil
 }
 
 // writeSecurityFile never leaves an empty file, even on a full disk.
-func writeSecurityFile(dir, record string) error {
-	return nodedir.ReplaceOrOverwrite(dir, nodedir.Security, securityFileText(record))
+func writeSecurityFile(dir, text string) error {
+	return nodedir.ReplaceOrOverwrite(dir, nodedir.Security, text)
 }
 
 // securitySaver returns a function that writes the guard's record to every directory, now or once that is possible.
@@ -129,18 +119,18 @@ func (set *diskSet) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf 
 	write := func() error {
 		mu.Lock()
 		defer mu.Unlock()
-		lock, record := lockOf(), set.guard.fileRecord()
-		if lock != nil && lock == writtenTo && record == written {
+		lock, text := lockOf(), set.guard.fileText()
+		if lock != nil && lock == writtenTo && text == written {
 			return nil
 		}
 		if !lock.Mounted() || ended(set.life.stopping) {
 			return fmt.Errorf("%s is offline", dir)
 		}
-		if err := writeSecurityFile(dir, record); err != nil {
+		if err := writeSecurityFile(dir, text); err != nil {
 			logger.Warn("cannot record this node's security on a disk; retrying", "directory", dir, "error", err)
 			return err
 		}
-		writtenTo, written = lock, record
+		writtenTo, written = lock, text
 		return nil
 	}
 	go func() { // not in set.life.background: a frozen disk must not delay a shutdown

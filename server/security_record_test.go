@@ -161,7 +161,7 @@ func TestSecurityFile(t *testing.T) {
 	if got, err := readSecurityFile(fixture); err != nil || got.String() != record {
 		t.Fatalf("fixture: %v, %v", got, err)
 	}
-	dir, text := t.TempDir(), securityFileText(record)
+	dir, text := t.TempDir(), securitySection(1, record)
 	path := filepath.Join(dir, nodedir.Security)
 	for _, damaged := range []string{"", text[:30], strings.Replace(text, "sasl", "sask", 1), strings.Replace(text, " 1", " 2", 1)} {
 		mustSucceed(t, nodedir.WriteFile(path, damaged))
@@ -169,18 +169,18 @@ func TestSecurityFile(t *testing.T) {
 			t.Errorf("%q: %v", damaged, err)
 		}
 	}
-	err := errors.Join(os.Mkdir(path+".new", 0o700), writeSecurityFile(dir, "peer.tls"))
+	err := errors.Join(os.Mkdir(path+".new", 0o700), writeSecurityFile(dir, securitySection(1, "peer.tls")))
 	if got, _ := readSecurityFile(dir); err != nil || got.String() != "peer.tls" {
 		t.Errorf("a file that cannot be replaced: %v, %v", got, err)
 	}
 }
 
 func TestSecurityFileIsSyncedOnARetry(t *testing.T) {
-	dir, text := t.TempDir(), securityFileText("peer.tls")
+	dir, text := t.TempDir(), securitySection(1, "peer.tls")
 	path := filepath.Join(dir, nodedir.Security)
 	mustSucceed(t, os.WriteFile(path, []byte(text), 0o600))
 	unsynced, err := os.Stat(path)
-	mustSucceed(t, errors.Join(err, writeSecurityFile(dir, "peer.tls")))
+	mustSucceed(t, errors.Join(err, writeSecurityFile(dir, securitySection(1, "peer.tls"))))
 	if now, err := os.Stat(path); err != nil || os.SameFile(unsynced, now) {
 		t.Errorf("the unsynced file was not replaced: %v", err)
 	}
@@ -246,8 +246,8 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 		sasl, found, served, stops bool
 	}{
 		"never recorded":    {served: true},
-		"lacking":           {file: securityFileText("clients.sasl"), stops: true, want: "clients.sasl"},
-		"used number":       {file: securityFileText("clients.sasl:4:off"), sasl: true, served: true, want: "clients.sasl:4"},
+		"lacking":           {file: securitySection(1, "clients.sasl"), stops: true, want: "clients.sasl"},
+		"used number":       {file: securitySection(1, "clients.sasl:4:off"), sasl: true, served: true, want: "clients.sasl:4"},
 		"only copy corrupt": {file: "x"},
 		"one copy corrupt":  {file: "x", found: true, served: true},
 	} {
@@ -278,7 +278,7 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 func TestSecurityRecordMovesWithTheMetadata(t *testing.T) {
 	enterTempDir(t)
 	stop(t, start(t, disksConfig(t, "log.dirs=a metadata.log.dir=m")))
-	mustSucceed(t, errors.Join(writeSecurityFile("m", "clients.sasl"), writeSecurityFile("a", "clients.tls")))
+	mustSucceed(t, errors.Join(writeSecurityFile("m", securitySection(1, "clients.sasl")), writeSecurityFile("a", securitySection(1, "clients.tls"))))
 	expect := func(dir, want string) {
 		t.Helper()
 		if _, err := Start(t.Context(), disksConfig(t, "log.dirs=a metadata.log.dir="+dir)); !strings.Contains(fmt.Sprint(err), want) {
@@ -288,7 +288,7 @@ func TestSecurityRecordMovesWithTheMetadata(t *testing.T) {
 	expect("a", "(clients.sasl, clients.tls)")
 	mustSucceed(t, nodedir.ReplaceFile("a", nodedir.Security, "x"))
 	expect("n", "a/"+nodedir.Security+" is corrupt")
-	mustSucceed(t, writeSecurityFile("a", "clients.tls"))
+	mustSucceed(t, writeSecurityFile("a", securitySection(1, "clients.tls")))
 	expect("n", "(clients.tls)")
 	if err := stageSecurity(t.TempDir(), "a/"+nodedir.Label, "n"); !errors.Is(err, errSecurityLookup) {
 		t.Errorf("a source that cannot be read: %v", err)
@@ -336,7 +336,7 @@ func TestSecurityOfALateDiskStopsTheNode(t *testing.T) {
 	testenv.SoakOnly(t)
 	enterTempDir(t)
 	stop(t, start(t, disksConfig(t, "log.dirs=a,b")))
-	mustSucceed(t, writeSecurityFile("b", "clients.sasl:1"))
+	mustSucceed(t, writeSecurityFile("b", securitySection(1, "clients.sasl:1")))
 	mount := unmount(t, "b")
 	s := start(t, disksConfig(t, "log.dirs=a,b ringlog.remove.security=sasl:1"))
 	mount()

@@ -14,7 +14,7 @@ import (
 // does not stop its next startup.
 
 // unenforcedPrefix marks those notes. Each is on while the node runs without the protection that it names. They bind
-// nobody, and are not part of the node's record. Older releases ignore them.
+// nobody, and are not part of the node's record. Older releases do not see them: see encodeSecurityFile.
 const unenforcedPrefix = "unenforced."
 
 func isNote(name string, _ protectionState) bool { return strings.HasPrefix(name, unenforcedPrefix) }
