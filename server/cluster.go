@@ -26,8 +26,7 @@ var errNeedsPeers = errors.New("server: the data directory belongs to a cluster:
 // readStoredMetadata finds out what metadata the directory has. openController reports errors.
 func (s *Server) readStoredMetadata(context.Context) error {
 	c := s.config
-	_, err := os.Stat(raftctl.Path(c.DataDir))
-	if s.found.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); s.found.empty || c.peering == nil {
+	if s.found.empty = s.hasNoMetadata(); s.found.empty || c.peering == nil {
 		return nil
 	}
 	stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID)
@@ -35,6 +34,11 @@ func (s *Server) readStoredMetadata(context.Context) error {
 		s.found.stored, s.found.storedCommitted, s.found.storedTerm = stored.Image, stored.Committed, stored.LastTerm
 	}
 	return nil
+}
+
+func (s *Server) hasNoMetadata() bool {
+	_, err := os.Stat(raftctl.Path(s.config.DataDir))
+	return !s.identity.formatted && errors.Is(err, fs.ErrNotExist)
 }
 
 // findCluster settles which cluster the data directory belongs to, before anything else is written to it.
@@ -77,12 +81,16 @@ func (s *Server) findCluster(ctx context.Context) error {
 	return s.saveClusterID()
 }
 
-func (s *Server) verifyCluster(ctx context.Context) error {
+func (s *Server) checkClusterID() error {
 	if want := s.config.Cluster.ID; want != "" && want != s.identity.clusterID {
 		return fmt.Errorf("%w: %s has cluster id %s, but cluster-id is %s", raftctl.ErrWrongCluster, s.config.DataDir, s.identity.clusterID, want)
 	}
-	if s.config.peering == nil {
-		return nil
+	return nil
+}
+
+func (s *Server) verifyCluster(ctx context.Context) error {
+	if err := s.checkClusterID(); err != nil || s.config.peering == nil {
+		return err
 	}
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err

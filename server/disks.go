@@ -83,12 +83,20 @@ type quorum interface {
 	Subscribe(*meta.Image, func(meta.Delta, *meta.Image)) func()
 }
 
-// findDisks matches the directories with the disks on record. It writes nothing, except the engine's directory of a set of one.
+// findDisks is matchDisks, and creates the engine's directory of a set of one.
 func (set *diskSet) findDisks(probes []probe) error {
+	if err := set.matchDisks(probes); err != nil || set.labelled {
+		return err
+	}
+	return nodedir.Make(LogsDirectory(set.config.DataDir))
+}
+
+// matchDisks matches the directories with the disks on record. It writes nothing.
+func (set *diskSet) matchDisks(probes []probe) error {
 	dir := set.config.DataDir
 	if single := set.config.singleDirectory() && set.identity.disks == ""; single || set.config.isController() {
 		set.usePlan(diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{id: set.identity.directoryID, path: absolute(dir)}, metadata: true}}})
-		return nodedir.Make(LogsDirectory(dir))
+		return nil
 	}
 	if probes == nil {
 		probes = probeAll(set.config.LogDirs)

@@ -69,10 +69,21 @@ type identity struct {
 // openIdentity reads whose data dir holds, or makes a new cluster of an empty one.
 // REQUIRES: the directory's lock is held.
 func openIdentity(dir string, nodeID int32, random io.Reader) (identity, error) {
+	id, err := readOwnIdentity(dir, nodeID)
+	if errors.Is(err, errNoIdentity) {
+		return formatIdentity(dir, nodeID, random)
+	}
+	return id, err
+}
+
+var errNoIdentity = errors.New("server: there is no " + nodedir.Properties)
+
+// readOwnIdentity fails unless dir holds the data of this node.
+func readOwnIdentity(dir string, nodeID int32) (identity, error) {
 	path := filepath.Join(dir, nodedir.Properties)
 	text, err := nodedir.ReadSmall(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return formatIdentity(dir, nodeID, random)
+		return identity{}, errNoIdentity
 	}
 	if err != nil {
 		return identity{}, fmt.Errorf("server: %w", err)

@@ -93,25 +93,36 @@ func identityOfKeptDisks(metadataDir string, listed []probe, random io.Reader) (
 	return id, nil
 }
 
-// keepDisks writes the identity of a node that has labelled disks and none of its own. probeDirectories has checked them.
-func (s *Server) keepDisks(listed []probe) error {
+// keptIdentity returns the identity for a node that has labelled disks and none of its own, and nil for any other node.
+// probeDirectories has checked them.
+func (s *Server) keptIdentity(listed []probe) (*identity, error) {
 	dir := s.config.DataDir
 	if _, err := os.Stat(filepath.Join(dir, nodedir.Properties)); !errors.Is(err, fs.ErrNotExist) || !slices.ContainsFunc(listed, probe.labelled) {
-		return nil
+		return nil, nil
 	}
 	id, err := identityOfKeptDisks(dir, listed, randomness)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if id.nodeID != s.config.nodeID {
-		return fmt.Errorf("%w: the disks in log.dirs belong to node %d, this broker has node.id=%d", ErrWrongNode, id.nodeID, s.config.nodeID)
+		return nil, fmt.Errorf("%w: the disks in log.dirs belong to node %d, this broker has node.id=%d", ErrWrongNode, id.nodeID, s.config.nodeID)
 	}
 	for _, p := range listed {
 		if _, err := os.Stat(filepath.Join(p.path, nodedir.History)); err == nil && s.config.peering == nil {
-			return errNeedsPeers
+			return nil, errNeedsPeers
 		}
 	}
 	if _, err := planDisks(id, dir, listed, probeAll); err != nil {
+		return nil, err
+	}
+	return &id, nil
+}
+
+// keepDisks writes the result of keptIdentity.
+func (s *Server) keepDisks(listed []probe) error {
+	dir := s.config.DataDir
+	id, err := s.keptIdentity(listed)
+	if id == nil {
 		return err
 	}
 	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir, "cluster", clusterOfDisks(listed))

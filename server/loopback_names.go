@@ -5,6 +5,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -71,6 +72,10 @@ func (r *resolved) loopbackNameWarnings(ctx context.Context, resolver hostResolv
 	}
 	if admin, err := parseAddress(r.AdminAddr); err == nil && r.AdminAllowRemote {
 		check("admin-addr", admin, "", "listen on that address")
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		all = append(all, SettingWarning{Setting: "listeners", Problem: "not checked: the lookup of the host names has timed out",
+			Consequence: "a name that resolves to a loopback address would not be noticed", Remedy: "check this machine's DNS servers"})
 	}
 	return all
 }

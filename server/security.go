@@ -233,7 +233,12 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 	} else if c.isSecure() {
 		c.authority.Audit = &security.Audit{Logger: logqueue.WithoutLevel(c.Logger), BrokerLogger: brokerLogger}
 	}
-	for _, e := range append(c.clientEndpoints(), &listenerConfig{guard: c.adminSecurity}) {
+	return c.loadTokenKeys(ctx)
+}
+
+// loadTokenKeys fetches the key sets of the listeners that have OAUTHBEARER.
+func (r *resolved) loadTokenKeys(ctx context.Context) (err error) {
+	for _, e := range append(r.clientEndpoints(), &listenerConfig{guard: r.adminSecurity}) {
 		if e.guard != nil && err == nil {
 			err = e.guard.LoadKeys(ctx)
 		}

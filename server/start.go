@@ -102,7 +102,7 @@ func (s *Server) startupSteps() (steps []startStep) {
 	}{
 		// 1. Inspect. Locks the metadata directory, reads the disks and the stored metadata, and checks the settings against
 		// them. It formats a new directory, and erases only the mark of a replaced one. A check belongs here if it needs neither
-		// another node nor the current metadata.
+		// another node nor the current metadata. Add it to start_check.go too, so that doctor runs it.
 		{brokers, blame(affinitySetting, s.planAffinity)},
 		{brokers, blame("memory", s.probeMemory)},
 		{brokers && newDirectory, blame("kafka-addr", s.probePort)}, // a port in use leaves no new directory behind

@@ -11,9 +11,10 @@ func Examine(f *Facts) []Finding {
 	var l list
 	for _, rule := range []func(*Facts, *list){
 		examineUnfinished, examinePlatform, examineRing, examineZeroCopy, examineSysctl, examineMemlock, examineFiles,
-		examineConfig, examineSettings, examineDirectory, examineDisks, examineStorage,
+		examineConfig, examineSettings, examineDirectory, examineDisks, examineStartup, examineStorage,
 		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examinePlacement, examineClock, examineClockSource,
 		examineCongestion, examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineControllers, examineHealth, examinePartitions,
+		examineUnchecked,
 	} {
 		rule(f, &l)
 	}

@@ -19,6 +19,10 @@ type Facts struct {
 	Settings []SettingProblem `json:"settings,omitempty"`
 
 	Unfinished []Unfinished `json:"unfinished,omitempty"`
+	Unchecked  []Unchecked  `json:"unchecked,omitempty"`
+
+	// StartupFaults are the errors that startup would stop with.
+	StartupFaults []string `json:"startup_faults,omitempty"`
 
 	// Placement is nil where the topology is unknown.
 	Placement *Placement `json:"placement,omitempty"`
@@ -231,6 +235,8 @@ type Broker struct {
 	DamagedRanges int64 `json:"damaged_ranges"`
 	// Problems are those of the broker and its cluster, as `cluster status` and /healthz report them.
 	Problems []Problem `json:"problems,omitempty"`
+	// Unchecked are the requests that have no result.
+	Unchecked []Unchecked `json:"unchecked,omitempty"`
 	// Controller is the broker that answers for the metadata, -1 when there is none.
 	Controller int32 `json:"controller"`
 	Partitions int   `json:"partitions"`

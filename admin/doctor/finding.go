@@ -53,6 +53,8 @@ type Finding struct {
 	// when all is well.
 	Why string `json:"why,omitempty"`
 	Do  string `json:"do,omitempty"`
+	// NotChecked says that the check has no result, or only a part of it. It has not passed, even at the level OK.
+	NotChecked bool `json:"not_checked,omitempty"`
 }
 
 // Worst is the highest level among findings; OK when there is none.
@@ -79,6 +81,13 @@ type list []Finding
 func (l *list) ok(check, seen string, values ...any) {
 	*l = append(*l, Finding{Check: check, Level: OK, Seen: fmt.Sprintf(seen, values...)})
 }
+
+func (l *list) skip(check, reason string) {
+	*l = append(*l, Finding{Check: check, Level: OK, Seen: "not checked: " + reason, NotChecked: true})
+}
+
+// withoutResult marks the last finding.
+func (l *list) withoutResult() { (*l)[len(*l)-1].NotChecked = true }
 
 func (l *list) warn(check, seen, why, do string) {
 	*l = append(*l, Finding{Check: check, Level: Warning, Seen: seen, Why: why, Do: do})

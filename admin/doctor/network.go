@@ -86,8 +86,10 @@ func examineBroker(f *Facts, l *list) {
 	case b.Skipped != "" && b.Healthy == Unknown:
 		l.warn(check, "process "+f.Directory.Holder+" uses the data directory, but its health is unknown and its listener needs TLS or SASL",
 			"a broker that hangs would look the same", "pass a client's settings with --command-config or -X")
+		l.withoutResult()
 	case b.Skipped != "":
 		l.ok(check, "not checked as a client: %s", b.Skipped)
+		l.withoutResult()
 	case b.Asked == "":
 	case b.Refusal != "" && f.Directory.Holder != "" && f.Network.ListenFree != Yes: // else data-dir has said that it is elsewhere
 		l.fail(check, "no response from "+b.Asked+": "+b.Refusal+", although process "+f.Directory.Holder+" uses the data directory",
@@ -99,6 +101,7 @@ func examineBroker(f *Facts, l *list) {
 		l.ok(check, "no broker runs: no response from %s (%s)", b.Asked, b.Refusal)
 	case b.Refusal != "":
 		l.ok(check, "no response from %s (%s), so the running broker was not checked", b.Asked, b.Refusal)
+		l.withoutResult()
 	default:
 		l.ok(check, "%d broker(s) in the cluster that answers at %s", len(b.Members), b.Asked)
 	}

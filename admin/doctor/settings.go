@@ -19,3 +19,13 @@ func examineSettings(f *Facts, l *list) {
 		report("setting", p.Setting+": "+p.Problem, p.Consequence, p.Remedy)
 	}
 }
+
+func examineStartup(f *Facts, l *list) {
+	why := "ringlog serve does not start with these settings"
+	if f.Directory.Holder != "" {
+		why = "the running node would not restart with these settings"
+	}
+	for _, fault := range f.StartupFaults {
+		l.fail("startup", fault, why, "if the node has other settings, pass them to doctor (--config); otherwise correct what the error names")
+	}
+}

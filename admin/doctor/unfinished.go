@@ -1,6 +1,9 @@
 package doctor
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Unfinished is a check that reached its time limit, so that its facts are unknown.
 type Unfinished struct {
@@ -15,6 +18,26 @@ func examineUnfinished(f *Facts, l *list) {
 		l.fail(u.Check, fmt.Sprintf("the check of %s did not finish within %g s", u.Subject, u.Seconds),
 			"a disk that it uses probably hangs or is overloaded, and a broker would wait for it too",
 			"see dmesg, and thaw the file system or reset the device before you restart a broker, which can lose acks=1 records; --timeout raises the limit")
+		l.withoutResult()
+	}
+}
+
+// Unchecked is a check that was left out, or has lost a part of its facts.
+type Unchecked struct {
+	Check  string `json:"check"`
+	Reason string `json:"reason"`
+	// TimedOut makes it a warning. Otherwise the cause is an error of its own, or is how doctor was called.
+	TimedOut bool `json:"timed_out,omitempty"`
+}
+
+func examineUnchecked(f *Facts, l *list) {
+	for _, u := range slices.Concat(f.Unchecked, f.Broker.Unchecked) {
+		if !u.TimedOut {
+			l.skip(u.Check, u.Reason)
+			continue
+		}
+		l.warn(u.Check, "not checked: "+u.Reason, "this report may lack problems", "run doctor again with a longer --timeout, or closer to the broker")
+		l.withoutResult()
 	}
 }
 

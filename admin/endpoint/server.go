@@ -29,7 +29,7 @@ func Listen(ctx context.Context, options Options) (*Server, error) {
 		return nil, err
 	}
 	if !options.AllowRemote {
-		if err := requireLoopback(ctx, options.Address); err != nil {
+		if err := RequireLoopback(ctx, options.Address); err != nil {
 			return nil, err
 		}
 	}
@@ -63,9 +63,9 @@ func Listen(ctx context.Context, options Options) (*Server, error) {
 	return s, nil
 }
 
-// requireLoopback checks every address that the host may mean, before
+// RequireLoopback checks every address that the host may mean, before
 // anything is bound, so that nothing is ever reachable for a moment.
-func requireLoopback(ctx context.Context, address string) error {
+func RequireLoopback(ctx context.Context, address string) error {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return fmt.Errorf("admin: address: %w", err)

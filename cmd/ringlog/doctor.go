@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -124,7 +125,10 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 		owner := e.examineConfigured(ctx, &config, fault)
 		e.facts.Broker.WithoutSettings = named && e.node == nil && !flags.given()
 		e.publish(storageChecks...)
+		e.examineStartup(ctx, &config)
 		app.examineRunning(ctx, e, &config, owner, named)
+	} else {
+		e.skip("the settings could not be read in time", slices.Concat(configuredChecks, []string{"broker"}, brokerChecks)...)
 	}
 	e.publish()
 	findings := doctor.Examine(&e.facts)
@@ -142,6 +146,7 @@ func (e *examination) examineConfigured(ctx context.Context, config *server.Conf
 				e.step(ctx, "disk", path, func(*doctor.Facts) { gather.Directory(path, server.LogsDirectory(path), config.IO) })
 			}
 		}
+		e.skip("a data directory does not respond", configuredChecks...)
 		return nil
 	}
 	e.facts, e.needs = *gather.Facts(ctx, gather.Options{Config: options.Config}), needs
@@ -154,8 +159,11 @@ func (e *examination) examineConfigured(ctx context.Context, config *server.Conf
 		found = examineOwner(&facts.Directory)
 	}) {
 		owner = found
+	} else {
+		e.skip("the data directory does not respond", "file-system", "mount", "direct-io", "device", "space", "inodes")
 	}
 	if options.Config.Fault != "" {
+		e.skip("the settings are invalid", configuredChecks...)
 		return owner
 	}
 	e.facts.Config.KeptFreeBytes = config.KeptFreeBytes(e.facts.Directory.TotalBytes)
@@ -195,6 +203,12 @@ func (app *application) examineRunning(ctx context.Context, e *examination, conf
 		app.examineContainerHealth(ctx, &facts.Broker)
 	} else if config.AdminAddr != server.AdminOff && (facts.Directory.Holder != "" || facts.Broker.Refusal == "") {
 		app.examineHealth(ctx, &facts.Broker, config.AdminAddr, clusterID)
+	}
+	switch b := &facts.Broker; {
+	case b.Skipped != "":
+		e.skip(b.Skipped, brokerChecks...)
+	case b.Refusal != "" && (named || !facts.NoBroker()):
+		e.skip("no response from "+b.Asked, brokerChecks...)
 	}
 }
 
@@ -239,25 +253,33 @@ func (app *application) printFinding(finding doctor.Finding) {
 	}
 }
 
-// printDoctor ends the report with the checks that passed.
+// printDoctor ends the report with the checks that were left out, and those that passed.
 func (app *application) printDoctor(report doctorReport, all bool) {
 	fmt.Fprintf(app.output, "checked the settings of %s\n", report.Settings)
-	well := doctor.Count(report.Findings, doctor.OK)
-	if report.Level != doctor.OK && !all {
-		fmt.Fprintf(app.output, "%s passed (--all shows them)\n", count(well, "check"))
-		if skipped := report.Facts.Broker.Skipped; skipped != "" {
-			fmt.Fprintln(app.output, skipped)
+	var passed [][]string
+	var reasons []string
+	skipped := map[string][]string{}
+	for _, finding := range report.Findings {
+		switch {
+		case finding.Level != doctor.OK: // already shown
+		case !finding.NotChecked:
+			passed = append(passed, []string{"ok", finding.Check, finding.Seen})
+		default:
+			if skipped[finding.Seen] == nil {
+				reasons = append(reasons, finding.Seen)
+			}
+			skipped[finding.Seen] = append(skipped[finding.Seen], finding.Check)
 		}
+	}
+	if report.Level == doctor.OK || all {
+		table(app.output, passed)
+	} else {
+		fmt.Fprintf(app.output, "%s passed (--all shows them)\n", count(len(passed), "check"))
 		if report.Facts.NoBroker() && !report.Facts.Broker.Named { // else an error has said it
 			fmt.Fprintf(app.output, "no broker runs with these settings: no response from %s\n", report.Facts.Broker.Asked)
 		}
-		return
 	}
-	var rows [][]string
-	for _, finding := range report.Findings {
-		if finding.Level == doctor.OK {
-			rows = append(rows, []string{"ok", finding.Check, finding.Seen})
-		}
+	for _, reason := range reasons {
+		fmt.Fprintf(app.output, "SKIPPED %s: %s\n", strings.Join(skipped[reason], ", "), escapeControls(reason))
 	}
-	table(app.output, rows)
 }

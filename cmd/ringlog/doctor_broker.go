@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,6 +58,9 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 	for _, c := range clusterstatus.Controllers(asking, seed) {
 		b.Controllers, nodes = append(b.Controllers, doctor.Controller{ID: c.ID, Address: c.Address, Up: c.State == adminwire.ControllerUp}), append(nodes, c.ID)
 	}
+	if len(b.Controllers) == 0 && asking.Err() != nil {
+		b.Unchecked = append(b.Unchecked, timedOut("controllers", "the list of controllers", app.timeout))
+	}
 	for i := range answer.Brokers {
 		nodes = append(nodes, answer.Brokers[i].NodeID)
 	}
@@ -64,15 +69,52 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 	}
 	for i := range answer.Brokers {
 		broker := &answer.Brokers[i]
-		b.Members = append(b.Members, app.examineMember(ctx, broker.NodeID, net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))))
+		began := time.Now()
+		member := app.examineMember(ctx, broker.NodeID, net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))))
+		b.Members = append(b.Members, member)
+		if member.Refusal == "" && member.AnsweredAs < 0 {
+			app.noteUnchecked(b, "metadata", "the id of the broker at "+member.Address, time.Since(began), "it needs DescribeConfigs on the cluster")
+		}
 	}
-	if status, err := app.fetchDoctorStatus(ctx, client); err == nil { // the checks above report a cluster that does not respond
-		addProblems(b, status.Findings)
-	}
+	began := time.Now()
+	status, err := app.fetchDoctorStatus(ctx, client)
+	app.addStatus(b, &status, err, time.Since(began))
 	if answer.ClusterID == nil {
 		return ""
 	}
 	return *answer.ClusterID
+}
+
+func timedOut(check, subject string, limit time.Duration) doctor.Unchecked {
+	return doctor.Unchecked{Check: check, Reason: fmt.Sprintf("%s: no complete response within %v", subject, limit), TimedOut: true}
+}
+
+// noteUnchecked is for a subject whose requests had no result. cause applies unless they have used up their time.
+func (app *application) noteUnchecked(b *doctor.Broker, check, subject string, took time.Duration, cause string) {
+	if took >= app.timeout {
+		b.Unchecked = append(b.Unchecked, timedOut(check, subject, app.timeout))
+	} else {
+		b.Unchecked = append(b.Unchecked, doctor.Unchecked{Check: check, Reason: subject + ": " + cause})
+	}
+}
+
+// addStatus adds the cluster's problems. A status omits whatever has timed out, so one that took that long counts as incomplete.
+func (app *application) addStatus(b *doctor.Broker, status *clusterstatus.Status, err error, took time.Duration) {
+	const check, subject = "health", "the problems of the brokers"
+	if err != nil {
+		app.noteUnchecked(b, check, subject, took, rootCause(err).Error())
+		return
+	}
+	addProblems(b, status.Findings)
+	var unknown []string
+	for _, problem := range status.Findings {
+		if problem.Kind == "health-unknown" {
+			unknown = append(unknown, problem.Summary)
+		}
+	}
+	if len(unknown) > 0 || took >= app.timeout {
+		app.noteUnchecked(b, check, subject, took, strings.Join(unknown, "; ")+"; it needs Describe on the cluster and all topics")
+	}
 }
 
 func (app *application) fetchDoctorStatus(ctx context.Context, client *kgo.Client) (clusterstatus.Status, error) {
@@ -187,6 +229,7 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 		at.Host = "localhost"
 	}
 	address = at.String()
+	began, subject := time.Now(), "the admin port "+address
 	ctx, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, hostport.URL(address)+"/healthz?format=json", http.NoBody)
@@ -195,7 +238,8 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 	}
 	answer, err := app.auth.ForAdmin(ctx, hostport.URL(address), clusterID).Do(request)
 	if err != nil {
-		return // the admin address may be another's, or off
+		app.noteUnchecked(b, "health", subject, time.Since(began), rootCause(err).Error()) // it may be another's, or off
+		return
 	}
 	defer answer.Body.Close()
 	var probe struct {
@@ -207,7 +251,8 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 		} `json:"details"`
 	}
 	if err := json.NewDecoder(io.LimitReader(answer.Body, healthBytesMax)).Decode(&probe); err != nil || probe.Healthy == nil {
-		return // somebody else's
+		app.noteUnchecked(b, "health", subject, time.Since(began), "its response ("+answer.Status+") has no health of a broker")
+		return
 	}
 	b.HealthAddress = fmt.Sprintf("%s/healthz", hostport.URL(address))
 	b.Health, b.Healthy = probe.Sentence, doctor.AnswerOf(*probe.Healthy)

@@ -19,6 +19,11 @@ var (
 	hostChecks    = []string{"platform", "sysctl", "huge-pages", "overcommit", "clock-source"}
 	machineChecks = []string{"zero-copy", "files", "config", "cpu", "advertised", "peer-certificate"}
 	storageChecks = []string{"io", "memlock", "config", "disk", "file-system", "mount", "direct-io", "device", "space", "inodes", "memory", "cpu-affinity", "numa", "clock"}
+	// brokerChecks need a response from a running broker.
+	brokerChecks = []string{"metadata", "controllers", "health", "partitions"}
+	// configuredChecks need valid settings and a directory that responds.
+	configuredChecks = []string{"files", "setting", "data-dir", "disk", "startup", "file-system", "mount", "direct-io", "device", "space", "inodes",
+		"memory", "cpu", "cpu-affinity", "numa", "listener", "advertised", "peer-certificate"}
 )
 
 // examination gathers facts in steps with a time limit, and shows each finding once no later step can change it.
@@ -39,6 +44,7 @@ func (e *examination) step(ctx context.Context, check, subject string, collect f
 	waiting, endWait := context.WithCancel(ctx)
 	defer endWait()
 	facts.Disks, facts.Settings = slices.Clone(facts.Disks), slices.Clone(facts.Settings)
+	facts.StartupFaults, facts.Unchecked = slices.Clone(facts.StartupFaults), slices.Clone(facts.Unchecked)
 	go func() {
 		defer endWait()
 		defer close(finished)
@@ -56,6 +62,16 @@ func (e *examination) step(ctx context.Context, check, subject string, collect f
 		e.publish(check)
 	}
 	return false
+}
+
+// skip notes that those of the checks which have no finding were left out.
+func (e *examination) skip(reason string, checks ...string) {
+	findings := doctor.Examine(&e.facts)
+	for _, check := range checks {
+		if !slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Check == check }) {
+			e.facts.Unchecked = append(e.facts.Unchecked, doctor.Unchecked{Check: check, Reason: reason})
+		}
+	}
 }
 
 // publish shows the new findings of the checks, or of all if none is named.

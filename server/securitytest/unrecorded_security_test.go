@@ -23,7 +23,11 @@ func serveOnce(t *testing.T, file string, settings []string, use func(*kadm.Clie
 	settings = append([]string{"memory=256MiB", "ringlog.journal.bytes=1MiB", "admin-addr=off", "listeners=PLAINTEXT://127.0.0.1:0"}, settings...)
 	config := must(server.Sources{File: file, Overrides: settings}.Load())
 	config.Logger = slog.New(slog.DiscardHandler)
+	predicted := config.CheckStored(t.Context(), false)
 	s, err := server.Start(t.Context(), config)
+	if fmt.Sprint(predicted) != fmt.Sprint(err) {
+		t.Errorf("with %v, doctor says %v, and startup %v", settings, predicted, err)
+	}
 	if err != nil {
 		return err
 	}
