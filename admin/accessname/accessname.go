@@ -35,19 +35,15 @@ func CheckPrincipal(text string) error {
 	if name == wildcard {
 		return nil
 	}
-	return checkSingleUser(name)
+	return checkUserPattern(name)
 }
 
 // certificateWildcard is the * of a certificate's name, such as CN=*.example.com, which is a part of the user's name.
 var certificateWildcard = regexp.MustCompile(`(^|=)\*\.`)
 
-// checkSingleUser rejects a pattern and a list. The commas of a distinguished name are accepted.
-func checkSingleUser(name string) error {
-	switch {
-	case strings.Contains(certificateWildcard.ReplaceAllString(name, ""), wildcard):
+func checkUserPattern(name string) error {
+	if strings.Contains(certificateWildcard.ReplaceAllString(name, ""), wildcard) {
 		return fmt.Errorf("the * in the user name %.80q is not a wildcard; name each user", name)
-	case strings.Contains(name, ",") && !strings.Contains(name, "="):
-		return fmt.Errorf("%.80q would be the name of one user, not a list; name each user separately", name)
 	}
 	return nil
 }
@@ -57,7 +53,10 @@ func CheckUser(name string) error {
 	if user, found := cutKind(name, "User"); found {
 		return fmt.Errorf("the user %.80q would have the principal %.80q; write %.80q", name, "User:"+name, user)
 	}
-	return checkSingleUser(name)
+	if Users.IsList(name) {
+		return fmt.Errorf("%.80q would be the name of one user, not a list; name each user separately", name)
+	}
+	return checkUserPattern(name)
 }
 
 // CheckACLs takes the ACLs of one command or form, which has every combination of its resources and operations.
@@ -94,8 +93,7 @@ var operations = map[meta.ACLResource][]meta.Operation{
 	meta.ACLUser:            {meta.OpCreateTokens, meta.OpDescribeTokens},
 }
 
-// checkResource rejects a * that would not act as a wildcard, a list, and a name or prefix that no topic can have.
-// Other names can have commas, so those are rejected only where a mistake would leave access open.
+// checkResource rejects a * that would not act as a wildcard, and a name or prefix that no topic can have.
 func checkResource(acl meta.ACL) error {
 	name := acl.Name
 	switch {
@@ -107,8 +105,6 @@ func checkResource(acl meta.ACL) error {
 		return CheckPrincipal(name)
 	case strings.Contains(name, wildcard):
 		return fmt.Errorf("the * in %.80q is not a wildcard; use * alone for all names, or the prefix option and a name without *", name)
-	case acl.Resource != meta.ACLTopic && acl.Deny && strings.Contains(name, ","):
-		return fmt.Errorf("%.80q would be one name, not a list; create an ACL for each name", name)
 	case acl.Resource != meta.ACLTopic:
 		return nil
 	case strings.Contains(name, ","):
@@ -134,10 +130,10 @@ func CheckQuota(kind, name string) error {
 		return fmt.Errorf("a quota for %.80q would not match that user; write %.80q", name, user)
 	}
 	if kind == "user" {
-		return checkSingleUser(name)
+		return checkUserPattern(name)
 	}
-	if strings.ContainsAny(name, wildcard+",") {
-		return fmt.Errorf("a quota for the %s %.80q would match only that exact name: * is not a wildcard, and a comma makes no list", kind, name)
+	if strings.Contains(name, wildcard) {
+		return fmt.Errorf("a quota for the %s %.80q would match only that exact name: * is not a wildcard", kind, name)
 	}
 	return nil
 }

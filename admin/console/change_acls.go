@@ -64,11 +64,24 @@ func (r *request) newACLs() aclForm {
 	default:
 		f.grants = []grant{r.grant(r.text("resource_name"))}
 	}
-	unmatched := cmp.Or(accessname.CheckPrincipal(r.text("principal")), accessname.CheckACLs(f.bindings()))
+	unmatched := cmp.Or(accessname.CheckPrincipal(r.text("principal")), accessname.CheckACLs(f.bindings()), f.checkNoList())
 	if f.err == nil && unmatched != nil {
 		f.err = invalid("%v", unmatched)
 	}
 	return f
+}
+
+// checkNoList accepts a comma in a resource's name unless a mistake would leave access open.
+func (f aclForm) checkNoList() error {
+	err := accessname.Users.CheckOne(strings.TrimPrefix(f.common.Principal, "User:"))
+	for _, g := range f.grants {
+		if g.resource == meta.ACLUser {
+			err = cmp.Or(err, accessname.Users.CheckOne(g.name))
+		} else if f.common.Deny {
+			err = cmp.Or(err, accessname.Names.CheckOne(g.name))
+		}
+	}
+	return err
 }
 
 // checkPreset rejects the parameters of the other kinds of form.
@@ -123,10 +136,11 @@ func (f aclForm) command(verb string) commandLine {
 	}
 	var lines []string
 	for _, g := range f.grants {
-		resource := map[meta.ACLResource][]string{meta.ACLTopic: {"--topic", listItem(g.name)}, meta.ACLGroup: {"--group", g.name},
-			meta.ACLTransactionalID: {"--transactional-id", g.name}, meta.ACLCluster: {"--cluster"}, meta.ACLDelegationToken: {"--delegation-token", g.name}}[g.resource]
+		name := accessname.Names.Quote(g.name)
+		resource := map[meta.ACLResource][]string{meta.ACLTopic: {"--topic", listItem(g.name)}, meta.ACLGroup: {"--group", name},
+			meta.ACLTransactionalID: {"--transactional-id", name}, meta.ACLCluster: {"--cluster"}, meta.ACLDelegationToken: {"--delegation-token", name}}[g.resource]
 		if g.resource == meta.ACLUser && (g.name == "*" || strings.HasPrefix(g.name, "User:")) {
-			resource = []string{"--user-principal", g.name}
+			resource = []string{"--user-principal", accessname.Users.Quote(g.name)}
 		}
 		if resource == nil {
 			return unsupported
@@ -135,7 +149,7 @@ func (f aclForm) command(verb string) commandLine {
 		for _, op := range g.operations {
 			operations = append(operations, op.String())
 		}
-		line := cli("acl", verb, permission, f.common.Principal, "--operation", strings.Join(operations, ",")).with(resource...)
+		line := cli("acl", verb, permission, accessname.Users.Quote(f.common.Principal), "--operation", strings.Join(operations, ",")).with(resource...)
 		lines = append(lines, string(line.with("--resource-pattern-type", pattern, "--host", listItem(f.common.Host))))
 	}
 	return commandLine(strings.Join(lines, " &&\n"))

@@ -6,6 +6,7 @@ import (
 
 	"ringlog/admin/accessname"
 	"ringlog/extension/gateway"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
@@ -46,7 +47,7 @@ func quotaCommand(r *request, verb, operand string) commandLine {
 		if part.Name == nil {
 			line = line.with("--default", part.Type)
 		} else {
-			line = line.with("--"+part.Type, *part.Name)
+			line = line.with("--"+part.Type, accessname.QuotaSyntax(part.Type).Quote(*part.Name))
 		}
 	}
 	return line.operands(operand)
@@ -66,6 +67,12 @@ func (c *Console) setQuota(r *request) (*outcome, error) {
 		if err := accessname.CheckQuota(kind, r.form.Get(kind)); err != nil {
 			return nil, invalid("%v", err)
 		}
+		if err := accessname.QuotaSyntax(kind).CheckOne(r.form.Get(kind)); err != nil && !r.flag("existing") {
+			return nil, invalid("%v", err)
+		}
+	}
+	if err := security.CheckQuotaKey(r.text("key")); err != nil {
+		return nil, invalid("%v", err)
 	}
 	value, err := units.Quota(r.text("key"), r.text("value"))
 	if err != nil {

@@ -31,6 +31,15 @@ func newACL(app *application) *cobra.Command {
 			command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 		}
 		return app.withClient(command, func(ctx context.Context, client *kgo.Client, _ []string) error {
+			err := flags.splitLists(func(list nameList, text string) (bool, error) {
+				if use == "create" {
+					return false, nil
+				}
+				return app.isNameInACL(ctx, client, list, text)
+			})
+			if err != nil {
+				return err
+			}
 			filters, err := flags.filters(pattern)
 			if err == nil && use == "create" {
 				err = flags.checkNames(filters)
@@ -58,6 +67,24 @@ func newACL(app *application) *cobra.Command {
 		verb("create", "Create an ACL for every combination of the flags", "--allow-principal alice --operation read --topic orders", "literal", createACL),
 		verb("list", "List the ACLs that match the flags", "--topic orders --resource-pattern-type match", "any", listACLs),
 		verb("delete", "Delete and print the ACLs that match the flags", "--allow-principal alice --topic orders", "any", deleteACLs))
+}
+
+// isNameInACL reports whether an ACL has a name that looks like a list. A filter then means that name: taking it for a list
+// would delete the ACLs of other names.
+func (app *application) isNameInACL(ctx context.Context, client *kgo.Client, list nameList, text string) (bool, error) {
+	if !list.syntax.IsList(text) {
+		return false, nil
+	}
+	flags := list.only([]string{text})
+	filters, err := flags.filters("any")
+	if err != nil {
+		return false, err
+	}
+	acls, err := listACLs(ctx, client, filters[0])
+	if len(acls) > 0 {
+		fmt.Fprintf(app.errorOutput, "warning: an ACL has the name %q, so --%s means that name; for several names, repeat the flag\n", text, list.flag)
+	}
+	return len(acls) > 0, err
 }
 
 // confirmACLDeletion asks if filters that do not name deny rules match some, because deleting those grants access.

@@ -22,17 +22,59 @@ type aclFlags struct {
 }
 
 func (f *aclFlags) add(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&f.allow, "allow-principal", nil, "`principal` that is allowed, such as alice or User:alice")
-	flags.StringArrayVar(&f.deny, "deny-principal", nil, "`principal` that is denied")
+	flags.StringArrayVar(&f.allow, "allow-principal", nil, "`principals` that are allowed, such as alice or User:alice")
+	flags.StringArrayVar(&f.deny, "deny-principal", nil, "`principals` that are denied")
 	flags.StringSliceVar(&f.operations, "operation", nil, "`operations`, such as read, write, create, describe or all")
 	flags.StringSliceVar(&f.topics, "topic", nil, "topic `names`, or *")
-	flags.StringArrayVar(&f.groups, "group", nil, "group `name`, or *")
-	flags.StringArrayVar(&f.transactions, "transactional-id", nil, "transactional `id`, or *")
-	flags.StringArrayVar(&f.users, "user-principal", nil, "`owner` of delegation tokens, such as alice or User:alice, or *")
-	flags.StringArrayVar(&f.tokens, "delegation-token", nil, "delegation token `id`, or *")
+	flags.StringArrayVar(&f.groups, "group", nil, "group `names`, or *")
+	flags.StringArrayVar(&f.transactions, "transactional-id", nil, "transactional `ids`, or *")
+	flags.StringArrayVar(&f.users, "user-principal", nil, "`owners` of delegation tokens, such as alice or User:alice, or *")
+	flags.StringArrayVar(&f.tokens, "delegation-token", nil, "delegation token `ids`, or *")
 	flags.BoolVar(&f.cluster, "cluster", false, "the cluster resource")
 	flags.StringSliceVar(&f.hosts, "host", nil, "client IP `addresses` or CIDR ranges")
 	flags.StringVar(&f.pattern, "resource-pattern-type", "", "`type` of the names: literal or prefixed; in filters also any or match")
+}
+
+// nameList is a flag that takes comma-separated names.
+type nameList struct {
+	flag   string
+	syntax accessname.Syntax
+	texts  *[]string
+	// only returns the flags that select the ACLs of these names.
+	only func(names []string) aclFlags
+}
+
+func (f *aclFlags) nameLists() []nameList {
+	return []nameList{
+		{"allow-principal", accessname.Users, &f.allow, func(names []string) aclFlags { return aclFlags{allow: names} }},
+		{"deny-principal", accessname.Users, &f.deny, func(names []string) aclFlags { return aclFlags{deny: names} }},
+		{"user-principal", accessname.Users, &f.users, func(names []string) aclFlags { return aclFlags{users: names} }},
+		{"group", accessname.Names, &f.groups, func(names []string) aclFlags { return aclFlags{groups: names} }},
+		{"transactional-id", accessname.Names, &f.transactions, func(names []string) aclFlags { return aclFlags{transactions: names} }},
+		{"delegation-token", accessname.Names, &f.tokens, func(names []string) aclFlags { return aclFlags{tokens: names} }},
+	}
+}
+
+// splitLists replaces each list by its names, unless isName says that the whole text is a name.
+func (f *aclFlags) splitLists(isName func(list nameList, text string) (bool, error)) error {
+	for _, list := range f.nameLists() {
+		var all []string
+		for _, text := range *list.texts {
+			whole, err := isName(list, text)
+			if err != nil {
+				return err
+			}
+			names := []string{text}
+			if !whole {
+				if names, err = list.syntax.Split(text); err != nil {
+					return usageErrorf("--%s: %w", list.flag, err)
+				}
+			}
+			all = append(all, names...)
+		}
+		*list.texts = all
+	}
+	return nil
 }
 
 // filters returns every combination of the flags. What is not given matches anything.

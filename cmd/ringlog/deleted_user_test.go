@@ -42,7 +42,8 @@ func TestConsumersOfADeletedUserExit(t *testing.T) {
 		}
 	}
 
-	s.run(exitOK, "", "user delete admin"+login)
+	_, warning := s.run(exitOK, "", "user delete admin"+login)
+	requireAll(t, warning, "only user that can change users and ACLs")
 	s.run(exitRefused, "", "topic list -X sasl.mechanism=SCRAM-SHA-512"+login)
 	deadline := time.After(patience)
 	for flags, ended := range results {

@@ -15,7 +15,7 @@ var unpromptedCommands = []string{
 	"group reset",
 	"mirror delete", "mirror failover", "mirror promote", "mirror resync",
 	"queue redrive", "queue reset", "quota delete", "salvage drop", "salvage replay",
-	"tier release", "tier take", "token expire", "txn abort", "user create", "user delete",
+	"tier release", "tier take", "token expire", "txn abort", "user create",
 }
 
 // acceptYes lets scripts pass --yes to every destructive command. Nothing reads the flags that it adds, so they

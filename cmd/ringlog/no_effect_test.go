@@ -40,7 +40,7 @@ func TestEveryAccessFlagRejectsAPattern(t *testing.T) {
 				return
 			}
 			for _, value := range []string{"pay*", "a,b"} {
-				if value == "a,b" && flag.Value.Type() == "stringSlice" {
+				if value == "a,b" && (flag.Value.Type() == "stringSlice" || name == "acl create") { // see TestEveryACLFlagTakesAList
 					continue
 				}
 				line := name + " " + rest + " --" + flag.Name + " " + value

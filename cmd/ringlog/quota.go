@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/accessname"
+	"ringlog/frontend/security"
 	"ringlog/internal/base/units"
 )
 
@@ -58,13 +59,22 @@ func (app *application) altersQuotas(parse func(string) (kmsg.AlterClientQuotasR
 		var entry kmsg.AlterClientQuotasRequestEntry
 		for kind, name := range names {
 			if command.Flags().Changed(kind) {
-				entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: name})
+				one, err := accessname.QuotaSyntax(kind).One(*name)
+				if err != nil && command.Name() == "set" {
+					return usageErrorf("--%s: %w", kind, err)
+				}
+				// A deletion takes any name, and warns if it finds no quota.
+				entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: new(cmp.Or(one, *name))})
 			}
 		}
 		for _, kind := range *defaults {
 			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind})
 		}
 		for _, argument := range arguments {
+			key, _, _ := strings.Cut(argument, "=")
+			if err := security.CheckQuotaKey(key); err != nil {
+				return usageErrorf("%w", err)
+			}
 			op, err := parse(argument)
 			if err != nil {
 				return usageErrorf("%q is not KEY=NUMBER, such as producer_byte_rate=1MB: %w", argument, err)

@@ -12,8 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/internal/base/textfile"
 )
 
@@ -27,7 +29,41 @@ type userReport struct {
 func newUser(app *application) *cobra.Command {
 	return commandGroup("user", "Manage SASL users", newUserCreate(app),
 		app.withClient(&cobra.Command{Use: "list", Short: "List users", Example: "  ringlog user list", Args: exactly()}, app.listUsers),
-		app.withClient(&cobra.Command{Use: "delete NAME", Short: "Delete a user, but not its ACLs", Example: "  ringlog user delete alice", Args: exactly("NAME")}, app.deleteUser))
+		newUserDelete(app))
+}
+
+func newUserDelete(app *application) *cobra.Command {
+	command := &cobra.Command{Use: "delete NAME", Short: "Delete a user, but not its ACLs", Example: "  ringlog user delete alice", Args: exactly("NAME"),
+		Long: "Delete a user, but not its ACLs. If it is the only user that can change users and ACLs, the command warns, and at a terminal asks for confirmation."}
+	yes := command.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
+	return app.withClient(command, func(ctx context.Context, client *kgo.Client, names []string) error {
+		if err := app.warnOfLastAdministrator(ctx, client, names[0], app.interactive && !*yes); err != nil {
+			return err
+		}
+		return app.deleteUser(ctx, client, names[0])
+	})
+}
+
+// warnOfLastAdministrator asks the broker, because only that knows the super users.
+func (app *application) warnOfLastAdministrator(ctx context.Context, client *kgo.Client, user string, confirm bool) error {
+	request := kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: user}}}
+	request.UnknownTags.Set(adminwire.LastAdministratorTag, []byte{1})
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	isLast := false
+	response.UnknownTags.Each(func(tag uint32, _ []byte) { isLast = isLast || tag == adminwire.LastAdministratorTag })
+	if !isLast {
+		return nil
+	}
+	fmt.Fprintf(app.errorOutput, "warning: %q is the only user that can change users and ACLs. Without another kind of login, such as a certificate, "+
+		"getting access back takes a restart of a broker (see \"Locked out\" in the manual).", user)
+	if confirm {
+		return app.goOn(ctx, "nothing was deleted")
+	}
+	fmt.Fprintln(app.errorOutput)
+	return nil
 }
 
 func newUserCreate(app *application) *cobra.Command {
@@ -111,8 +147,8 @@ func (app *application) listUsers(ctx context.Context, client *kgo.Client, _ []s
 	return app.print(reports, func() { table(app.output, rows) })
 }
 
-func (app *application) deleteUser(ctx context.Context, client *kgo.Client, names []string) error {
-	admin, name := kadm.NewClient(client), names[0]
+func (app *application) deleteUser(ctx context.Context, client *kgo.Client, name string) error {
+	admin := kadm.NewClient(client)
 	users, err := admin.DescribeUserSCRAMs(ctx, name)
 	if err = cmp.Or(err, users.Error()); errors.Is(err, kerr.ResourceNotFound) {
 		return &failure{exitNotFound, fmt.Errorf("there is no user %q", name), "list users: ringlog user list"}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend/security"
+	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -45,6 +46,11 @@ func describeUserSCRAMCredentials(_ context.Context, c *call, request *kmsg.Desc
 		response.Results = append(response.Results, result)
 	}
 	describeSalts(access, request, &response.UnknownTags)
+	request.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == adminwire.LastAdministratorTag && len(request.Users) == 1 && c.session.security.IsLastAdministrator(request.Users[0].Name) {
+			response.UnknownTags.Set(tag, []byte{1})
+		}
+	})
 }
 
 // cliClientID is the client id of the ringlog command, which changes all of a user's mechanisms in one request.

@@ -72,6 +72,10 @@ const SalvageBatchesTag = SalvageTag + 1
 // StoredSalt. In AlterUserSCRAMCredentials it holds a JSON PasswordChange, and in the response a PasswordChangeResult.
 const PasswordTag = 0x53e0
 
+// LastAdministratorTag in a DescribeUserScramCredentials request for one user asks whether that is the only user who can
+// change users and ACLs. The response has the tag if so. Its content is one byte, 1.
+const LastAdministratorTag = PasswordTag + 1
+
 // TagUse describes a tag in one Kafka request or its response.
 type TagUse struct {
 	Tag uint32

@@ -60,6 +60,11 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 		{"admin", "create-acl", "principal=alice&preset=consumer&topic=t&group=team+&prefixed=true", 400, "blank"},
 		{"admin", "set-user", "user=alice+&password=p", 400, "blank"},
 		{"admin", "set-quota", "user=alice+&key=producer_byte_rate&value=1MB", 400, "blank"},
+		{"admin", "set-quota", "user=alice&key=producer_bytes_rate&value=5MB", 400, "did you mean producer_byte_rate"},
+		{"admin", "set-quota", "client-id=a,b&key=producer_byte_rate&value=5MB", 400, "not a list"},
+		{"admin", "create-acl", "principal=a,b&preset=consumer&topic=t&group=g", 400, "not a list"},
+		{"admin", "create-acl", "principal=bob&preset=consumer&topic=t&group=a,b&deny=true", 400, "not a list"},
+		{"admin", "delete-acl/command", "principal=User:bob&host=*&operation=Read&resource_type=Group&resource_name=a,b", 200, `--group '\"a,b\"'`},
 		{"admin", "delete-quota", "user=alice&key=producer_byte_rate", 404, "no such quota"},
 		{"admin", "set-user", "user=alice+&password=p&existing=true", 200, ""},
 		{"admin", "set-user", "user=ali%0Ace&password=p", 200, ""},
@@ -81,6 +86,11 @@ func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
 	} {
 		if status, text := f.console(client, step.user, "POST", base+"/v1/console/"+step.page, step.parameters); status != step.status || !strings.Contains(text, step.text) {
 			t.Errorf("%v: %d %s", step, status, text)
+		}
+	}
+	for user, last := range map[string]bool{"admin": true, "shopp": false} {
+		if _, text := f.console(client, "admin", "GET", base+"/ui/delete-user", "user="+user); strings.Contains(text, "only user that can change") != last {
+			t.Errorf("the form that deletes %s: %s", user, text)
 		}
 	}
 	_, users := f.console(client, "admin", "GET", base+"/ui/users", "")

@@ -226,7 +226,7 @@ func (a accessRig) testACLs() {
 			a.t.Errorf("%s: %s", preset[0], got)
 		}
 	}
-	const binding = `ringlog acl create --allow-principal bob --operation read --group a,b`
+	const binding = `ringlog acl create --allow-principal bob --operation read --group '"a,b"'`
 	_, err := a.s.admin.CreateACLs(a.t.Context(), kadm.NewACLs().Deny("User:bob").DenyHosts("*").Groups("a,b").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
 	must(a.t, err)
 	a.s.shell(binding + " --operation write --topic a --host '*,10.0.0.1'; " + binding + " --resource-pattern-type prefixed")
