@@ -74,3 +74,27 @@ func TestEachTransactionGetsItsOwnTimeout(t *testing.T) {
 		}
 	}
 }
+
+func TestWalkHidesAbortedRecordsOnlyBelowTheStableOffset(t *testing.T) {
+	const stable = 3
+	got := Walk{0, 6, 6}.Do(t.Context(), func(_ context.Context, from int64, committed bool) (Page, error) {
+		if committed != (from < stable) {
+			t.Errorf("the read at offset %d has committed=%t", from, committed)
+		}
+		return Page{[]Run{{from, from + 1}}, from + 1}, nil
+	}, stable, 1)
+	if want := (Walked{Offset: 6, Records: 6}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestWalkStopsReadingWhenAReadDoesNotAdvance(t *testing.T) {
+	w, reads := Walk{0, 100, 10}, 0
+	got := w.Do(t.Context(), func(_ context.Context, from int64, _ bool) (Page, error) {
+		reads++
+		return Page{Next: from}, nil
+	}, 0, 1)
+	if got != w.Estimate() || reads != 1 {
+		t.Errorf("got %+v after %d reads", got, reads)
+	}
+}
