@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/extension"
+	"ringlog/group/queuetag"
 )
 
 const queue = "POST /v1/queues/workers/topics/jobs/"
@@ -180,8 +181,38 @@ func TestHTTPQueueNeedsReadOnGroupAndTopic(t *testing.T) {
 		}
 		must(admin.CreateACLs(f.ctx, acl))
 	}
-	f.jobs("409", "acknowledge", receipts(accept, held...), basic("admin", password))
+	if response, _ := f.call(queue+"acknowledge", receipts(accept, held...), basic("admin", password)); !strings.Contains(response, `"conflict"`) || !strings.Contains(response, "another user") {
+		t.Errorf("the receipt of another user: %s", response)
+	}
 	f.jobs("200", "acknowledge", receipts(accept, held...), alice)
+}
+
+func TestWatchTellsNothingOfAnUnreadableTopic(t *testing.T) {
+	t.Parallel()
+	f := start(t, withSASL+withACLs+"super.users=User:admin")
+	admin := f.admin()
+	login := func(user string) *kgo.Client {
+		return f.kafka(kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha256Mechanism()))
+	}
+	check(must(admin.AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
+	must(admin.CreateACLs(f.ctx, kadm.NewACLs().Groups("workers").Allow("User:alice").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)))
+	topic := must(admin.CreateTopic(f.ctx, 1, 1, nil, "jobs")).ID
+	f.jobs("200", "fetch", "", basic("admin", password)) // creates the queue
+	watch := func(user string, epoch int32) (quiet bool, err error) {
+		request := &kmsg.ShareFetchRequest{GroupID: new("workers"), MemberID: &user, ShareSessionEpoch: epoch, MaxWaitMillis: 1}
+		queuetag.Set(&request.UnknownTags, queuetag.Watch{Partitions: []queuetag.PartitionID{{Topic: topic}}})
+		response := must(request.RequestWith(f.ctx, login(user).SeedBrokers()[0]))
+		watched, _ := queuetag.Get[queuetag.Watched](&response.UnknownTags)
+		return watched.Quiet, kerr.ErrorForCode(response.ErrorCode)
+	}
+	for user, mayRead := range map[string]bool{"admin": true, "alice": false} {
+		if quiet, err := watch(user, 0); quiet != mayRead || err != nil {
+			t.Errorf("%s learns that there are no jobs: %t, %v", user, quiet, err)
+		}
+	}
+	if _, err := watch("admin", -1); err != kerr.InvalidRequest {
+		t.Errorf("a watch that closes its session: %v", err)
+	}
 }
 
 // testQueueOnAnyNode sends each request to another node, for a topic with several leaders.
