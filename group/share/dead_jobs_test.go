@@ -254,3 +254,23 @@ func TestRestoredDeadJobsAreRepairedOrRejected(t *testing.T) {
 		t.Errorf("a truncated page: %v", err)
 	}
 }
+
+// A mirror or a repair can give a page's id to the jobs beside it, and the bitmap of both can exceed the size of a page.
+func TestPackedPageWithItsEarlierFormLoads(t *testing.T) {
+	const jobs, span = 1500, 8 * 1500
+	packedFrom := func(first int64) DeadPage {
+		var runs []run
+		for offset := first; offset < first+span; offset += span / jobs {
+			runs = append(runs, run{offset, offset, attributes{state: archiving, count: 1, cause: Rejected}})
+		}
+		pages := paginate(runs, true)
+		if len(pages) != 1 || !pages[0].packed() {
+			t.Fatalf("the jobs are in %d pages, or not packed", len(pages))
+		}
+		return pages[0].DeadPage
+	}
+	p := New(2*span, -1)
+	if err := p.RestoreDead([]DeadPage{packedFrom(span).Including(packedFrom(0).Data)}); err != nil || p.deadCount() != 2*jobs {
+		t.Errorf("%d dead jobs were restored: %v", p.deadCount(), err)
+	}
+}

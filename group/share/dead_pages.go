@@ -112,11 +112,11 @@ func newDeadPage(id int64, runs []run, pack bool) deadPage {
 	return page
 }
 
-// packRuns returns nil if a run is Mixed, or the result would exceed bytesMax.
+// packRuns returns nil if a run is Mixed, if the result would exceed bytesMax, or if a bitmap would be too large to load.
 func packRuns(runs []run, bytesMax int) []byte {
 	first := runs[0].first
 	size := (runs[len(runs)-1].last-first)/8 + 1
-	if size > int64(bytesMax) {
+	if size > int64(min(bytesMax, deadPageBytesMax)) {
 		return nil
 	}
 	var w snapshotWriter
