@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker/brokertest"
+	"ringlog/group/queuetag"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -106,6 +107,9 @@ func TestShareSessionErrors(t *testing.T) {
 	exact.MaxRecords, exact.ShareAcquireMode = 2, shareAcquireExact
 	s.acquire(s.client, exact, 0, 1, 1)
 	s.expect("wrong epoch", fetch(s.fetchRequest(2, "a", 5)).ErrorCode, kerr.InvalidShareSessionEpoch)
+	watch := s.fetchRequest(2, "a", 1, shareAckBatch{AcknowledgeTypes: []int8{1}}) // a watch would drop that acknowledgement
+	queuetag.Set(&watch.UnknownTags, queuetag.Watch{Partitions: []queuetag.PartitionID{{Topic: s.topic}}})
+	s.expect("watch within a session", fetch(watch).ErrorCode, kerr.InvalidRequest)
 	s.expect("opening ShareAcknowledge", s.acknowledge(2, 0, false, 0, 1).ErrorCode, kerr.InvalidShareSessionEpoch)
 	s.expect("renewal", s.acknowledge(2, 1, true, 0, 4).Topics[0].Partitions[0].ErrorCode, nil)
 	renew := s.fetchRequest(2, "a", 2, shareAckBatch{AcknowledgeTypes: []int8{4}})

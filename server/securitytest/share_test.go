@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/group/queuetag"
 	"ringlog/meta"
 	"ringlog/test/kit/ringlogtest"
 )
@@ -66,6 +67,23 @@ func TestShareSessionsAreCheckedOnEveryRequest(t *testing.T) {
 	if got := r.Topics[0].Partitions[0].AcquiredRecords; r.ThrottleMillis == 0 || len(got) != 1 || got[0].FirstOffset != 1 || got[0].DeliveryCount != 1 {
 		t.Fatalf("want a throttled first delivery of offset 1: %+v", r)
 	}
+}
+
+// A watch shows whether a partition has jobs, so it needs the rights of a fetch.
+func TestWatchNeedsReadOnTheQueueAndTheTopic(t *testing.T) {
+	t.Parallel()
+	e := startEffects(t)
+	responseText(e.observer, e.request(kmsg.AlterShareGroupOffsets, 0))
+	request := e.openShareSession(1).(*kmsg.ShareFetchRequest)
+	watch := queuetag.Watch{Partitions: []queuetag.PartitionID{{Topic: request.Topics[0].TopicID}}}
+	request.Topics = nil
+	queuetag.Set(&request.UnknownTags, watch)
+	e.eachGrant(rights{group: meta.OpRead, topic: meta.OpRead}, func(granted rights, wantDenied bool) {
+		response := must(ringlogtest.Exchange[*kmsg.ShareFetchResponse](e.alice, request))
+		if watched, _ := queuetag.Get[queuetag.Watched](&response.UnknownTags); watched.Quiet == wantDenied {
+			t.Errorf("with %v: error code %d, %+v", granted, response.ErrorCode, watched)
+		}
+	})
 }
 
 func TestNamingADeadLetterTopicNeedsWriteOnIt(t *testing.T) {
