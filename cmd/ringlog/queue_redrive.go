@@ -177,14 +177,15 @@ func findUnknownSource(ctx context.Context, admin *kadm.Client, r *redrive.Job, 
 			}
 			ends[job.Topic] = listed[job.Topic]
 		}
-		switch _, exists := ends[job.Topic][job.Partition]; {
-		case !exists:
+		if _, exists := ends[job.Topic][job.Partition]; !exists {
 			return fmt.Errorf("topic %q has no partition %d", job.Topic, job.Partition)
-		case !slices.ContainsFunc(q.Partitions, func(p queueadmin.Partition) bool { return p.Topic == job.Topic }):
-			return fmt.Errorf("queue %q does not read topic %q", q.Group, job.Topic)
 		}
 	}
-	return r.CheckEnds(selection, func(s share.Source) (int64, bool) { return ends[s.Topic][s.Partition].Offset, true })
+	reads := func(topic string) bool {
+		return slices.ContainsFunc(q.Partitions, func(p queueadmin.Partition) bool { return p.Topic == topic })
+	}
+	end := func(s share.Source) (int64, bool) { return ends[s.Topic][s.Partition].Offset, true }
+	return cmp.Or(r.CheckTopics(selection, reads), r.CheckEnds(selection, end))
 }
 
 // redriveReport is the output of queue redrive.

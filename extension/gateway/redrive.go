@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"ringlog/broker"
@@ -46,7 +47,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		if err := o.redriveLetters(ctx, c, job.Undecided(sources)); err != nil {
 			return err
 		}
-		if err := job.CheckEnds(sources, c.sourceEnds(ctx)); err != nil {
+		if err := cmp.Or(job.CheckTopics(sources, c.queueReads(ctx)), job.CheckEnds(sources, c.sourceEnds(ctx))); err != nil {
 			return fail(extension.ErrNotFound, "%d re-driven; %v", job.Redriven, err)
 		}
 		return nil
@@ -71,6 +72,23 @@ func (o *Operator) redriveLetters(ctx context.Context, c *letterCluster, sources
 		return c.sources[s.Topic] != nil && selected[c.selectionKey(s)]
 	}
 	return redriveFailure(job, job.Run(ctx, c))
+}
+
+// queueReads returns a function that reports whether the queue reads a topic, or may do so. It describes the queue once.
+func (c *letterCluster) queueReads(ctx context.Context) func(topic string) bool {
+	describe := sync.OnceValues(func() (*broker.Queue, error) { return c.g.Broker.DescribeQueue(ctx, c.job.Group) })
+	return func(topic string) bool {
+		queue, err := describe()
+		if err != nil {
+			return true
+		}
+		for _, p := range queue.Partitions {
+			if p.Topic == topic {
+				return true
+			}
+		}
+		return false
+	}
 }
 
 // sourceEnds returns a function that looks up the end of a source's partition. It asks once for each partition.

@@ -86,20 +86,39 @@ func (j *Job) Results(selection Selection) []Result {
 	return results
 }
 
-// CheckEnds finds the selected jobs that are not dead because their partition ends before them. It gives them
-// share.OutcomeNoSuchJob, and returns an error for the first. end is called only for jobs that are not dead.
-func (j *Job) CheckEnds(selection Selection, end func(share.Source) (offset int64, known bool)) (err error) {
+// CheckTopics finds the selected jobs that are not dead because the queue does not read their topic. See checkSources.
+func (j *Job) CheckTopics(selection Selection, reads func(topic string) bool) error {
+	return j.checkSources(selection, func(s share.Source) error {
+		if reads(s.Topic) {
+			return nil
+		}
+		return fmt.Errorf("queue %q does not read topic %q", j.Group, s.Topic)
+	})
+}
+
+// CheckEnds finds the selected jobs that are not dead because their partition ends before them. See checkSources.
+func (j *Job) CheckEnds(selection Selection, end func(share.Source) (offset int64, known bool)) error {
+	return j.checkSources(selection, func(s share.Source) error {
+		if offset, known := end(s); known && s.Offset >= offset {
+			return fmt.Errorf("%s-%d has no offset %d: its log ends at %d", s.Topic, s.Partition, s.Offset, offset)
+		}
+		return nil
+	})
+}
+
+// checkSources calls check for the selected jobs that are not dead. It gives those that fail share.OutcomeNoSuchJob, and
+// returns the first error.
+func (j *Job) checkSources(selection Selection, check func(share.Source) error) (first error) {
 	for i, result := range j.Results(selection) {
 		if result.Outcome != share.OutcomeNotDead {
 			continue
 		}
-		s := selection[i]
-		if offset, known := end(s); known && s.Offset >= offset {
-			j.note(idOf(s), share.OutcomeNoSuchJob, true)
-			err = cmp.Or(err, fmt.Errorf("%s-%d has no offset %d: its log ends at %d", s.Topic, s.Partition, s.Offset, offset))
+		if err := check(selection[i]); err != nil {
+			j.note(idOf(selection[i]), share.OutcomeNoSuchJob, true)
+			first = cmp.Or(first, err)
 		}
 	}
-	return err
+	return first
 }
 
 // Undecided returns the part of a selection that RunKept has left to the dead letters.

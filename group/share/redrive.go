@@ -68,7 +68,7 @@ const (
 	OutcomeRedriven Outcome = "redriven"
 	// OutcomeNotDead is unfinished, done or was re-driven before.
 	OutcomeNotDead Outcome = "not_dead"
-	// OutcomeNoSuchJob lies beyond the end of its partition.
+	// OutcomeNoSuchJob lies beyond the end of its partition, or in a topic that the queue does not read.
 	OutcomeNoSuchJob Outcome = "no_such_job"
 	// OutcomeRemoved has lost its record.
 	OutcomeRemoved Outcome = "removed"

@@ -171,4 +171,5 @@ func (s site) testRedriveOfUnknownSources(t *testing.T) {
 	}
 	s.redriveInConsole(q, "source=NAME:0:0&source=NAME:0:1", http.StatusNotFound, "has no offset 1: its log ends at 1", "Re-driven: unknown:0:0. No such job: unknown:0:1")
 	s.redriveInConsole(q, "source=NAME:0:0", http.StatusConflict, "Not dead: unknown:0:0")
+	s.redriveInConsole(q, "source=dlq.NAME:0:0&source=NAME:0:0", http.StatusNotFound, "does not read topic", "Not dead: unknown:0:0. No such job: dlq.unknown:0:0")
 }
