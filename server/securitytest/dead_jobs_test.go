@@ -29,6 +29,14 @@ func TestDeadJobsNeedReadOnTheirQueueAndSource(t *testing.T) {
 		c.call(wire.KindAcknowledge, &wire.Acknowledge{Group: name, Records: []wire.Ack{{Partition: c.partition, Offset: offset, Outcome: wire.Reject, Reason: "salary"}}}, new(wire.Acknowledged))
 	}
 
+	for _, granted := range []rights{{group: meta.OpDelete}, {group: meta.OpDelete, topic: meta.OpDescribe}} {
+		f.grant(granted)
+		_, text := f.console(consoleClient(t, f.tls()), "alice", "GET", "https://"+f.server.AdminAddr().String()+"/ui/delete-group", "group=payroll&queue=true")
+		if strings.Contains(text, "has jobs") != (granted[topic] == meta.OpDescribe) {
+			t.Errorf("with %v, the form for the queue's deletion is %s", granted, text)
+		}
+	}
+
 	for _, granted := range []rights{{group: meta.OpRead, topic: meta.OpDescribe}, {group: meta.OpDescribe, topic: meta.OpRead}, {group: meta.OpRead, topic: meta.OpRead}} {
 		f.grant(granted)
 		alice, allowed := f.client(f.sasl, f.as("alice")), granted[group] == granted[topic]
