@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"ringlog/extension"
 	"ringlog/record/recordjson"
@@ -44,12 +45,40 @@ func decodeBody[T any](x *exchange) (value T, err error) {
 		if _, err := decoder.Token(); err != io.EOF {
 			return invalid("malformed body: data follows the JSON object")
 		}
-		if !jsontext.Value(body).IsValid(jsontext.AllowInvalidUTF8(true)) { // the decoder has accepted all else
-			return invalid("malformed body: a field is repeated")
-		}
-		return nil
+		return checkFieldsDiffer(body)
 	})
 	return value, err
+}
+
+// checkFieldsDiffer rejects an object that repeats a field. The decoder ignores the case of a name, and keeps the last value.
+func checkFieldsDiffer(body []byte) error {
+	type field struct {
+		object int64 // where it begins
+		name   string
+	}
+	decoder := jsontext.NewDecoder(bytes.NewReader(body), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
+	seen := map[field]bool{}
+	var objects []int64
+	for {
+		token, err := decoder.ReadToken()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return invalid("malformed body: %.200v", err)
+		}
+		switch within, tokens := decoder.StackIndex(decoder.StackDepth()); {
+		case token.Kind() == '{':
+			objects = append(objects, decoder.InputOffset())
+		case token.Kind() == '}':
+			objects = objects[:len(objects)-1]
+		case within == '{' && tokens%2 == 1:
+			f := field{objects[len(objects)-1], strings.ToLower(strings.ToUpper(token.String()))} // both, as the decoder takes ſ for s
+			if seen[f] {
+				return invalid("malformed body: field %.64q is repeated", f.name)
+			}
+			seen[f] = true
+		}
+	}
 }
 
 func (x *exchange) listTopics() error {
