@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"ringlog/frontend/security"
@@ -22,6 +23,15 @@ func listOf[T any](r *request, rows []T) (*rowList[T], error) {
 	return &rowList[T]{page, l}, err
 }
 
+// userPrincipal returns the principal of a user, whose name may already have the prefix.
+func userPrincipal(name string) string { return "User:" + strings.TrimPrefix(name, "User:") }
+
+// searchesPrincipal reports whether the filter q names a user as an ACL does, in a list that shows bare names.
+func (r *request) searchesPrincipal(user string) bool {
+	wanted, prefixed := strings.CutPrefix(strings.ToLower(r.text("q")), "user:")
+	return prefixed && user != "" && strings.HasPrefix(strings.ToLower(user), wanted)
+}
+
 type userRow struct {
 	Name       string `json:"name"`
 	Mechanism  string `json:"mechanism"`
@@ -35,7 +45,7 @@ func (c *Console) users(r *request) (*rowList[userRow], error) {
 	var rows []userRow
 	matches, mechanisms := r.matcher(), map[int8]string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
 	for _, credential := range r.image.Access().Credentials {
-		if matches(credential.User) {
+		if matches(credential.User) || r.searchesPrincipal(credential.User) {
 			rows = append(rows, userRow{credential.User, mechanisms[credential.Mechanism], credential.Iterations})
 		}
 	}
@@ -59,7 +69,7 @@ func (c *Console) acls(r *request) (*rowList[aclRow], error) {
 	var rows []aclRow
 	matches, principal := r.matcher(), r.form.Get("principal")
 	for _, a := range r.image.Access().ACLs {
-		applies := principal == "" || a.Principal == principal || a.Principal == "User:*"
+		applies := principal == "" || a.Principal == principal || a.Principal == userPrincipal(r.text("principal")) || a.Principal == "User:*"
 		if applies && matches(a.Principal, a.Name) {
 			rows = append(rows, aclRow{a.Principal, a.Host, a.Deny, a.Operation.String(), a.Resource.String(), a.Name, a.Prefixed})
 		}
@@ -101,7 +111,7 @@ func (c *Console) quotas(r *request) (*rowList[quotaRow], error) {
 	var rows []quotaRow
 	matches := r.matcher()
 	for _, q := range r.image.Access().Quotas {
-		if matches(q.User, q.ClientID, q.IP) {
+		if matches(entity(q.User), entity(q.ClientID), entity(q.IP)) || r.searchesPrincipal(entity(q.User)) {
 			rows = append(rows, quotaRow{entity(q.User), entity(q.ClientID), entity(q.IP), q.Key, q.Value, q.QuotaEntity})
 		}
 	}

@@ -48,7 +48,7 @@ func (r *request) grant(name string) grant {
 
 // newACLs expands the presets as --producer and --consumer of kafka-acls.sh do.
 func (r *request) newACLs() aclForm {
-	f := r.aclForm("User:"+strings.TrimPrefix(r.text("principal"), "User:"), cmp.Or(r.text("host"), "*"))
+	f := r.aclForm(userPrincipal(r.text("principal")), cmp.Or(r.text("host"), "*"))
 	f.err = cmp.Or(r.requireUnpadded("principal", "resource_name", "group", "transactional_id"), r.checkPreset())
 	add := func(resource meta.ACLResource, parameter string, operations ...meta.Operation) {
 		f.grants = append(f.grants, grant{resource, r.text(parameter), operations})

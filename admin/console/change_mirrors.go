@@ -62,6 +62,9 @@ func (m mirrorChange) request(r *request) (q mirror.Request, err error) {
 	if q = (mirror.Request{Op: m.op, Name: r.text("mirror"), Discard: m.discards(r)}); q.Name == "" {
 		return q, invalid("the mirror's name is required")
 	}
+	if err := r.requireNoLostPlus(lostRepetition, "topics", "groups", "exclude-groups"); err != nil {
+		return q, err
+	}
 	if m.configures() {
 		err = readMirrorSettings(r, &q)
 		return q, err

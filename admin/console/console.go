@@ -31,6 +31,7 @@ import (
 	"ringlog/extension"
 	"ringlog/extension/gateway"
 	"ringlog/frontend/security"
+	"ringlog/group/offsetreset"
 	"ringlog/internal/adminwire"
 )
 
@@ -127,7 +128,7 @@ func (p *page) apply(c *Console, r *request) (*outcome, error) {
 	if cause, is := errors.AsType[*extension.Error](err); is {
 		err = &failure{cmp.Or(statuses[cause.Code], http.StatusServiceUnavailable), strings.Replace(err.Error(), cause.Error(), cause.Message, 1)}
 	}
-	if err == nil && p.command != nil {
+	if err == nil && p.command != nil && result.Command == "" {
 		result.Command = p.command(r)
 	}
 	return result, err
@@ -225,6 +226,9 @@ type outcome struct {
 	Partition  *int32 `json:"partition,omitempty"`
 	Offset     *int64 `json:"offset,omitempty"`
 	Records    *int   `json:"records,omitempty"`
+	// Offsets are those that a reset has stored. Adjusted lists the ones that differ from the request.
+	Offsets  string            `json:"offsets,omitempty"`
+	Adjusted []offsetreset.Row `json:"adjusted,omitempty"`
 	// Created says that set-user found no user of that name.
 	Created bool `json:"created,omitempty"`
 	// Unverified is redrive.Job.Unverified.

@@ -191,7 +191,7 @@ func (e *exporter) copyPartition(ctx context.Context, partition int32, end int64
 	var wait logend.Wait
 	for at, readable := int64(unplaced), int64(0); at < end; {
 		e.response.extendDeadline()
-		result, err := e.read(ctx, scanPart{Partition: partition, At: at})
+		result, err := e.read(ctx, scanPart{Partition: partition, At: at, End: end})
 		if quota, is := errors.AsType[security.QuotaError](err); is && ctx.Err() == nil {
 			pacing.Sleep(ctx, min(quota.Pause+time.Millisecond, requestTimeout))
 			continue
@@ -208,8 +208,8 @@ func (e *exporter) copyPartition(ctx context.Context, partition int32, end int64
 		}
 		e.typeErrors += result.TypeErrors
 		e.request.results.release()
-		at, readable = result.Next, min(result.End, end)
-		if at < end && at >= readable {
+		at, readable = result.resumeAt(), min(result.End, end)
+		if result.Next < end && result.Next >= readable {
 			if err := e.awaitTransaction(ctx, &wait, partition, result); err != nil {
 				return err
 			}

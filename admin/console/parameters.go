@@ -15,7 +15,8 @@ import (
 type pageParameters struct {
 	// load is what a GET of the JSON route takes, and change what a POST takes.
 	load, change params.Set
-	// form only affects the HTML, so the JSON routes reject it. The HTML page takes all three sets.
+	// form only affects the HTML, so the JSON routes reject it. The HTML page takes all three sets, and a kind in form
+	// replaces that in the others.
 	form params.Set
 }
 
@@ -30,13 +31,16 @@ var (
 
 	aclParameters     = params.Texts("principal", "host", "resource_type", "resource_name").Lists("operation").Switches("deny", "prefixed", "accept_lockout")
 	quotaParameters   = params.Texts(quotaTypes[:]...).Texts("key").Lists("default")
-	settingParameters = params.Texts("broker", "name", acceptDeletionParameter)
+	settingParameters = params.Texts("broker", "name").Switches(acceptDeletionParameter)
 	planParameters    = params.Texts("topic", "replicas", "throttle")
 	mirrorParameters  = operationParameters("mirror", "topics")
 	mirrorSettings    = mirrorParameters.Texts("source", "groups", "throttle", "interval", "replication-factor").Switches("no-groups")
 
+	// deletionCheckbox has the form's command as its value. See confirm_deletion.go.
+	deletionCheckbox = params.Texts(acceptDeletionParameter)
+
 	// screenParameters carry a notice to any page, and identify any form.
-	screenParameters = params.Texts("done", "change", "unverified", "created", submissionParameter)
+	screenParameters = params.Texts("done", "change", "unverified", submissionParameter).Switches("created")
 )
 
 // operationParameters includes confirm, which like --yes may be given where it is not needed.
@@ -64,7 +68,7 @@ var parametersByPage = map[string]pageParameters{
 	"record-data":    {load: recordParameters.Texts("part")},
 
 	"create-topic": {change: params.Texts("topic", "partitions", "replicas").Lists("config")},
-	"alter-topic":  {change: params.Texts("topic", "partitions", acceptDeletionParameter).Lists("config")},
+	"alter-topic":  {change: params.Texts("topic", "partitions").Lists("config").Switches(acceptDeletionParameter), form: deletionCheckbox},
 	"delete-topic": {change: params.Texts("topic", "confirm"), form: params.Texts("warned")},
 	"reset-offsets": {
 		load:   params.Texts("group", "to", "shift").Lists("topic"),
@@ -93,8 +97,8 @@ var parametersByPage = map[string]pageParameters{
 	"set-quota":           {change: quotaParameters.Texts("value").Switches("existing")},
 	"delete-quota":        {change: quotaParameters.Switches("existing"), form: params.Texts("value")},
 	"delete-group":        {change: params.Texts("group", "confirm").Switches("queue")},
-	"set-broker-config":   {change: settingParameters.Texts("value")},
-	"reset-broker-config": {change: settingParameters},
+	"set-broker-config":   {change: settingParameters.Texts("value"), form: deletionCheckbox},
+	"reset-broker-config": {change: settingParameters, form: deletionCheckbox},
 
 	"reassignments":  {load: paged},
 	"disks":          {load: paged},
@@ -145,7 +149,7 @@ func partParameters(suffixes ...string) (set params.Set) {
 }
 
 // screen returns what the HTML page takes, since a link may fill in any field of its form.
-func (p pageParameters) screen() params.Set { return screenParameters.With(p.form, p.load, p.change) }
+func (p pageParameters) screen() params.Set { return screenParameters.With(p.load, p.change, p.form) }
 
 // parametersOf returns what a route takes. A form sends all its fields to NAME/command.
 func parametersOf(method, path string) params.Set {

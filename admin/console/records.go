@@ -2,7 +2,7 @@ package console
 
 import (
 	"cmp"
-	"time"
+	"math"
 
 	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
@@ -127,8 +127,8 @@ func (r *request) committedOnly() bool { return r.text("committed") != "false" }
 func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 	scan = scanRequest{Backward: true, Committed: r.committedOnly(), KeyBytes: listedBytesMax, ValueBytes: listedBytesMax, Budget: scanBytesMax}
 	if from := r.text("from"); from != "" {
-		if scan.From, err = seek.Parse(from, time.Now()); err != nil {
-			return scan, invalid("the position %.200v", err)
+		if scan.From, err = parsePosition(from); err != nil {
+			return scan, err
 		}
 		scan.Backward = scan.From.Kind == seek.End
 	}
@@ -145,7 +145,11 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 		scan.Backward, scan.Budget = true, tailBytesMax
 	}
 	for i := range cursor {
-		scan.Parts = append(scan.Parts, scanPart{Partition: l.First + int32(i), At: cursor[i], Floor: l.held[i].floor(since[i])})
+		part := scanPart{Partition: l.First + int32(i), At: cursor[i], Floor: l.held[i].floor(since[i])}
+		if scan.From.Kind == seek.Last && !scan.Backward && !r.flag("tail") { // a live tail has no end to wait for
+			part.End = cmp.Or(l.held[i].to, math.MaxInt64)
+		}
+		scan.Parts = append(scan.Parts, part)
 	}
 	scan.Limit, l.Limit, l.Backward = int(limit), int(limit), scan.Backward
 	return scan, nil

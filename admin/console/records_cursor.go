@@ -132,7 +132,7 @@ func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing boo
 			}
 		}
 		more = more || r.Next != unplaced && r.remaining(scan.Backward, floor) > 0
-		cursor, tail = append(cursor, held.cursor(r.Next)), append(tail, strconv.FormatInt(end, 10))
+		cursor, tail = append(cursor, held.cursor(r.resumeAt())), append(tail, strconv.FormatInt(end, 10))
 	}
 	done := float64(len(results)-len(l.Errors)) * (1 - float64(remaining+unreadable)/float64(max(stored, 1)))
 	l.Progress = (float64(l.First-l.Selected.First) + done) / float64(l.Selected.Last-l.Selected.First+1)

@@ -4,6 +4,7 @@ package console
 // readable records first, and then waits. The broker keeps no state, so the cursor carries the held range of a partition:
 // "17.40.90" continues at offset 17, and has yet to cover 40 to 90. A forward search simply goes on to 90. A backward one
 // turns to the range once it has reached the start of the log and the range is readable: "90.40.0" goes from 90 down to 40.
+// A search of the last N records shows none of the partition until the range is readable: "-1.40.90" counts back from 90.
 
 import (
 	"fmt"
@@ -27,7 +28,7 @@ type heldRange struct{ from, to int64 }
 // advance updates the range after a scan from part, and the scan's result if it turns to the range. It reports whether
 // some of the range is still unreadable.
 func (h *heldRange) advance(part scanPart, r *scanResult, backward bool) (waiting bool) {
-	if r.Blocker != nil && (part.At == unplaced || !backward && h.to == 0) {
+	if r.Blocker != nil && h.to == 0 && (part.At == unplaced || !backward) {
 		*h = heldRange{r.End, r.HighWatermark}
 	}
 	h.to = min(h.to, r.end()) // the log may have been truncated

@@ -35,7 +35,7 @@ func consumeCommand(r *request, l *recordList, t *searchTerms) commandLine {
 		partitions = append(partitions, strconv.Itoa(int(p)))
 	}
 	line := cli("consume").option("--partition", strings.Join(partitions, ","))
-	if r.text("tail") != "" {
+	if r.flag("tail") {
 		line = line.with("--from", "end")
 	} else {
 		line = line.when(!l.Backward, "--from", r.text("from")).with("--until", "end")

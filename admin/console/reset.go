@@ -56,13 +56,16 @@ func resetRequest(r *request) (request offsetreset.Request, err error) {
 		request.Shift = &shift
 		return request, err
 	}
+	if err := r.requireNoLostPlus(lostSign, "to"); err != nil {
+		return request, err
+	}
 	if shift, relative := offsetreset.ParseAdvance(r.text("to")); relative {
 		request.Shift = &shift
 		return request, nil
 	}
-	to, err := seek.Parse(r.text("to"), time.Now())
+	to, err := parsePosition(r.text("to"))
 	if err != nil {
-		return request, invalid("the position %.200v", err)
+		return request, err
 	}
 	if to.InFuture(time.Now()) {
 		return request, invalid("the position %s is in the future. A time without a zone is UTC; for the end of the log, enter end", to.At.UTC().Format(time.RFC3339))
@@ -116,7 +119,6 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 	if err != nil {
 		return nil, err
 	}
-	var offsets []string
 	for _, planned := range plan.Rows {
 		row, walked := resetRow{Row: planned, Lag: planned.Latest - planned.To}, passed[planned.Topic][planned.Partition]
 		if planned.To < planned.Passed().From {
@@ -125,17 +127,17 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 			row.Skipped = walked.Records
 		}
 		p.UpTo = p.UpTo || walked.Estimated
-		p.Replayed, p.Skipped, offsets = p.Replayed+row.Replayed, p.Skipped+row.Skipped, append(offsets, fmt.Sprintf("%s:%d:%d", row.Topic, row.Partition, row.To))
+		p.Replayed, p.Skipped = p.Replayed+row.Replayed, p.Skipped+row.Skipped
 		if len(p.Rows) < resetRowsMax {
 			p.Rows = append(p.Rows, row)
 		}
 	}
-	p.Members, p.Count, p.Offsets, p.LeftOut = members, len(offsets), strings.Join(offsets, " "), plan.LeftOut
+	p.Members, p.Count, p.Offsets, p.LeftOut = members, len(plan.Rows), formatOffsets(plan.Rows), plan.LeftOut
 	p.Plan = resetDigest(plan)
 	return p, nil
 }
 
-// resetOffsets commits the offsets of a preview.
+// resetOffsets commits the offsets of a preview. Like the command, it moves one that is outside the log to the nearer end.
 func (c *Console) resetOffsets(r *request) (*outcome, error) {
 	var rows []offsetreset.Row
 	for entry := range strings.FieldsSeq(r.form.Get("offsets")) {
@@ -146,22 +148,37 @@ func (c *Console) resetOffsets(r *request) (*outcome, error) {
 		rows = append(rows, offsetreset.Row{Topic: at.Topic, Partition: at.Partition, To: at.Offset})
 	}
 	id := r.form.Get("group")
-	return &outcome{Group: id, Partitions: len(rows), next: link("group", "group", id)}, c.operator(r).ResetOffsets(r.ctx, id, rows, func() (*offsetreset.Plan, error) {
+	result := &outcome{Group: id, Partitions: len(rows), next: link("group", "group", id)}
+	return result, c.operator(r).ResetOffsets(r.ctx, id, rows, func() (*offsetreset.Plan, error) {
 		if len(rows) == 0 {
 			return nil, invalid("offsets is required; take it from a preview")
 		}
 		plan, _, err := c.planReset(r, offsetreset.Request{Rows: rows})
-		if previewed := r.text("plan"); err == nil && previewed != "" && previewed != resetDigest(plan) {
+		if err != nil {
+			return nil, err
+		}
+		if previewed := r.text("plan"); previewed != "" && previewed != resetDigest(plan) {
 			return nil, conflict("the group's offsets or the log have moved since the preview, so nothing was changed; preview it again")
 		}
-		return plan, err
+		result.Offsets = formatOffsets(plan.Rows)
+		result.Command = commandToCommit(id, result.Offsets)
+		for _, row := range plan.Rows {
+			if row.Asked != nil {
+				result.Adjusted = append(result.Adjusted, row)
+			}
+		}
+		return plan, nil
 	})
 }
 
 // resetOffsetsCommand has the offsets of the preview, since its position may mean others by now.
 func resetOffsetsCommand(r *request) commandLine {
-	rows := strings.Fields(strings.ReplaceAll(r.form.Get("offsets"), ":", ","))
-	return cli("group", "reset", "--from-file", "/dev/stdin", "--execute").operands(r.form.Get("group")).input(rows...)
+	return commandToCommit(r.form.Get("group"), r.form.Get("offsets"))
+}
+
+func commandToCommit(group, offsets string) commandLine {
+	rows := strings.Fields(strings.ReplaceAll(offsets, ":", ","))
+	return cli("group", "reset", "--from-file", "/dev/stdin", "--execute").operands(group).input(rows...)
 }
 
 // planReset leaves out the topics that the user may not describe. Unlike the command, it creates no group, and it
@@ -273,6 +290,15 @@ func (s scannedLogs) countPassed(rows []offsetreset.Row) (passed map[string]map[
 		}
 	}
 	return passed, err
+}
+
+// formatOffsets returns the targets of a plan as the parameter offsets.
+func formatOffsets(rows []offsetreset.Row) string {
+	var offsets []string
+	for _, row := range rows {
+		offsets = append(offsets, fmt.Sprintf("%s:%d:%d", row.Topic, row.Partition, row.To))
+	}
+	return strings.Join(offsets, " ")
 }
 
 // parseOffset reads topic:partition:offset.

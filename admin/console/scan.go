@@ -69,6 +69,9 @@ type scanPart struct {
 	At int64
 	// Floor ends a backward scan.
 	Floor int64
+	// End ends a forward scan, unless it is 0 or the high watermark is lower. A position of kind seek.Last counts back from
+	// there once the transactions below it have ended. Without End it counts back from the first open transaction.
+	End int64 `json:",omitempty"`
 	// Walk asks to count records. Releases up to 0.9.0 ignore it.
 	Walk *logend.Walk `json:",omitempty"`
 }
@@ -80,6 +83,8 @@ type scanResult struct {
 	HighWatermark int64           `json:",omitempty"`
 	Blocker       *logend.Blocker `json:",omitempty"`
 	Walked        *logend.Walked  `json:",omitempty"`
+	// Unplaced says that it depends on Blocker which records are the last. The scan has read nothing, and must be repeated.
+	Unplaced bool `json:",omitempty"`
 	// Records are in the order of the scan, and Next is the At that continues after them.
 	Records []scannedRecord
 	Next    int64
@@ -274,7 +279,7 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 	for i, part := range q.Parts {
 		results[i] = scanResult{Partition: part.Partition, Next: part.At}
 		shared.result = &results[i]
-		if err := shared.place(ctx, b, topic); err != nil {
+		if err := shared.place(ctx, b, topic, part.End); err != nil {
 			results[i].Error = err.Error()
 		} else if part.Walk != nil {
 			results[i].Walked = new(shared.count(ctx, b, topic, *part.Walk))

@@ -17,8 +17,17 @@ const countTime = 1500 * time.Millisecond
 // end is the end of the partition as package logend defines it.
 func (r *scanResult) end() int64 { return max(r.End, r.HighWatermark) }
 
+// resumeAt is the At of the next scan.
+func (r *scanResult) resumeAt() int64 {
+	if r.Unplaced {
+		return unplaced
+	}
+	return r.Next
+}
+
 // place finds the ends of the log and where the scan starts. A forward scan may start after an open transaction.
-func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Topic) (err error) {
+// fixedEnd is scanPart.End.
+func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Topic, fixedEnd int64) (err error) {
 	r := s.result
 	list := func(find func(context.Context, *broker.Topic, int32, int32, int64) (broker.ListedOffset, error), timestamp int64) int64 {
 		found, failed := find(ctx, topic, r.Partition, broker.LeaderEpochAny, timestamp)
@@ -37,10 +46,17 @@ func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Top
 	}
 	usage, _ := topic.Usage(r.Partition)
 	start, byTime := min(b.LogStart(topic, r.Partition, usage.Start), readable), end
+	wanted := end
+	if fixedEnd > 0 {
+		wanted = min(max(fixedEnd, start), end)
+		readable = min(readable, wanted)
+	}
 	switch {
 	case s.Backward && (at == unplaced || at > readable):
 		at = readable
 	case at != unplaced:
+	case s.From.Kind == seek.Last && fixedEnd > 0 && readable < wanted:
+		at, r.Unplaced = readable, true
 	case s.From.Kind == seek.Last:
 		at = s.count(ctx, b, topic, logend.Walk{From: readable, Bound: start, Records: s.From.Number}).Offset
 	case s.From.Kind == seek.Time:
@@ -55,7 +71,7 @@ func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Top
 		return err
 	}
 	r.Start, r.End, r.HighWatermark, r.Next = start, readable, end, min(max(at, start), end)
-	if readable < end {
+	if readable < wanted {
 		r.Blocker = new(b.Blocker(topic, r.Partition, readable))
 	}
 	return nil

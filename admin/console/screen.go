@@ -127,6 +127,9 @@ func sentence(err error) string {
 // Param returns a parameter of the request.
 func (s *screen) Param(name string) string { return s.form.Get(name) }
 
+// Flag reports whether a switch is true.
+func (s *screen) Flag(name string) bool { return s.Param(name) == "true" }
+
 // ParamList returns all values of a parameter, separated by blanks.
 func (s *screen) ParamList(name string) string { return strings.Join(s.form[name], " ") }
 
@@ -160,7 +163,7 @@ func (s *screen) Done() string {
 			if s.Param("unverified") != "" {
 				return p.done + " Some letters could be matched only by offset. If a log has lost its end since they were written, check their jobs."
 			}
-			if s.Param("created") != "" {
+			if s.Flag("created") {
 				return "A new user was created."
 			}
 			return p.done

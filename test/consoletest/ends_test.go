@@ -1,7 +1,10 @@
 package consoletest
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,6 +46,53 @@ func TestPagesCoverEveryCommittedRecord(t *testing.T) {
 	b.visit(s.ui("topic?topic=table"), "100 offsets, compacted")
 	b.visit(s.ui("topic?topic=orders"), "up to 6 records")
 	b.visit(s.ui("planner?rate=50k&record_bytes=1000&retention=7d"), "each storing")
+}
+
+func TestLastRecordsCountBackFromTheEndBehindAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	for outcome, want := range map[kgo.TransactionEndTry]string{kgo.TryCommit: "r-open,r-4,r-5", kgo.TryAbort: "r-3,r-4,r-5"} {
+		b, s := startBrowser(t), startStandalone(t, "transaction.state.log.num.partitions=1")
+		s.shell("ringlog topic create orders --partitions 1; seq -f r-%g 3 | ringlog produce orders")
+		sink, err := kgo.NewClient(kgo.SeedBrokers(s.Address), kgo.TransactionalID("sink"), kgo.TransactionTimeout(10*time.Minute))
+		must(t, err)
+		defer sink.Close()
+		must(t, sink.BeginTransaction())
+		must(t, sink.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("r-open")}).FirstErr())
+		s.shell("seq -f r-%g 4 5 | ringlog produce orders")
+
+		const shown = `[...document.querySelectorAll("#rows .value")].map(cell => cell.textContent.trim()).join() === `
+		b.open(s.ui("topics")) // a search must start on the console itself
+		b.visit(s.ui("records?topic=orders&from=-2&tail=true"), "live")
+		b.await(shown + `"r-2,r-3"`) // as in ringlog consume without an end
+		b.visit(s.ui("records?topic=orders&from=-3"), `open transaction "sink"`)
+		b.await(shown + `""`)
+		b.value(`void fetch(document.querySelector("a[href*=records-export]").href).then(r => r.text()).then(text => { window.exported = text; })`)
+
+		// A step of a search keeps its end, although the log grows while it waits.
+		var step struct{ Data struct{ Next string } }
+		search := "http://" + s.AdminAddress + "/v1/console/records?topic=orders&from=-3&q=r-"
+		_, text := send(t, http.MethodGet, search)
+		must(t, json.Unmarshal([]byte(text), &step))
+		_, waited := send(t, http.MethodGet, search+"&cursor="+step.Data.Next)
+		if !strings.Contains(waited, `"next":"`+step.Data.Next+`"`) || !strings.Contains(waited, `"records":[]`) {
+			t.Errorf("the search does not wait: %s", waited)
+		}
+		must(t, sink.EndTransaction(t.Context(), outcome))
+		b.await(shown + quoted(want))
+		b.await(`window.exported?.match(/r-\w+/g).join() === ` + quoted(want))
+		s.shell("echo r-6 | ringlog produce orders")
+		_, text = send(t, http.MethodGet, search+"&cursor="+step.Data.Next)
+		var last struct {
+			Data struct {
+				Records []struct{ Offset int64 }
+				Next    string
+			}
+		}
+		must(t, json.Unmarshal([]byte(text), &last))
+		if found := last.Data.Records; len(found) != 3 || found[2].Offset != 5 || last.Data.Next != "" {
+			t.Errorf("want the three records up to offset 5: %s", text)
+		}
+	}
 }
 
 func TestPositionsOutsideTheLogAreShown(t *testing.T) {

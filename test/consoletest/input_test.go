@@ -83,18 +83,38 @@ func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
 	if status, text := send(t, http.MethodPost, "http://"+frontend+"/v1/topics", `{"name": "a", "name": "b"}`); status != http.StatusBadRequest || !strings.Contains(text, "repeated") {
 		t.Errorf("a repeated field: status %d, %s", status, text)
 	}
+	for body, want := range map[string]int{
+		`{"offsets": [{"partition": 0, "offset": 0, "Offset": 1}]}`:   http.StatusBadRequest,
+		`{"offsets": [{"partition": 0, "offset": 0, "offſet": 1}]}`:   http.StatusBadRequest,
+		`{"offsets": [], "OFFSETS": [{"partition": 0, "offset": 0}]}`: http.StatusBadRequest,
+		`{"Offsets": [{"Partition": 0, "Offset": 0}]}`:                http.StatusOK,
+	} {
+		status, text := send(t, http.MethodPost, "http://"+frontend+"/v1/groups/g/topics/t/offsets", body)
+		if status != want || strings.Contains(text, "repeated") != (want == http.StatusBadRequest) {
+			t.Errorf("%s: status %d, want %d: %s", body, status, want, text)
+		}
+	}
 	const acl = "POST /v1/console/create-acl?principal=bob&"
 	for request, want := range map[string]string{
-		"GET /v1/lag?cluster=1":                            "true or false",
-		"GET /v1/broker?limit=1":                           "no parameters",
-		"GET /v1/topics?limit=1;after=t":                   "malformed",
-		"GET /stopz?wiat=30s":                              "unknown parameter",
-		"GET /restartz?format=yaml":                        "json or text",
-		"GET /v1/console/records?topic=t&committed=0":      "true or false",
-		"GET /v1/console/records-export?topic=t&limit=1":   "unknown parameter",
-		"POST /v1/console/produce?topic=t&tombstone=1":     "true or false",
-		"POST /v1/console/produce?topic=t&value=a&value=b": "repeated",
-		"POST /v1/console/produce?topic=t&value-version=2": "need value-subject",
+		"GET /v1/lag?cluster=1": "true or false",
+		"GET /v1/lag?cluster=":  "true or false",
+		acl + "resource_type=topic&resource_name=t&operation=read&deny=":                      "true or false",
+		"POST /v1/console/alter-topic?topic=t&config=retention.ms=30d&accept_deletion=banana": "true or false",
+		"GET /v1/console/reset-offsets?group=g&to=+1":                                         "%2B",
+		"GET /v1/console/reset-offsets?group=g&to=2026-05-01T12:00+02:00":                     "%2B",
+		"GET /v1/console/records?topic=t&from=2026-05-01T12:00:00+0200":                       "%2B",
+		"GET /v1/console/records-export?topic=t&from=2026-05-01+12:00+02":                     "%2B",
+		"POST /v1/console/set-mirror?mirror=m&topics=orders.+":                                "%2B",
+		"POST /v1/console/set-mirror?mirror=m&groups=a[0-9]+|b":                               "%2B",
+		"GET /v1/broker?limit=1":                                                              "no parameters",
+		"GET /v1/topics?limit=1;after=t":                                                      "malformed",
+		"GET /stopz?wiat=30s":                                                                 "unknown parameter",
+		"GET /restartz?format=yaml":                                                           "json or text",
+		"GET /v1/console/records?topic=t&committed=0":                                         "true or false",
+		"GET /v1/console/records-export?topic=t&limit=1":                                      "unknown parameter",
+		"POST /v1/console/produce?topic=t&tombstone=1":                                        "true or false",
+		"POST /v1/console/produce?topic=t&value=a&value=b":                                    "repeated",
+		"POST /v1/console/produce?topic=t&value-version=2":                                    "need value-subject",
 		"POST /v1/console/create-topic?topic=d&config=retention.ms=1d&config=retention.ms=2d": "repeated",
 		"POST /v1/console/create-topic?topic=a&topic=b":                                       "repeated",
 		"POST /v1/console/create-topic?topic=c&submission=1-1":                                "unknown parameter",
@@ -105,6 +125,48 @@ func TestEveryRouteRejectsUnknownParameters(t *testing.T) {
 		method, path, _ := strings.Cut(request, " ")
 		if status, text := send(t, method, "http://"+s.AdminAddress+path); status != http.StatusBadRequest || !strings.Contains(text, want) {
 			t.Errorf("%s: status %d, want 400 and %q: %.200s", request, status, want, text)
+		}
+	}
+}
+
+func TestFiltersTakeBothFormsOfAUserName(t *testing.T) {
+	t.Parallel()
+	s := startSecured(t)
+	s.addUser("shop")
+	api := "http://" + s.AdminAddress + "/v1/console/"
+	for _, change := range []string{"create-acl?principal=shop&preset=producer&topic=t", "set-quota?user=shop&key=producer_byte_rate&value=1000000"} {
+		if status, text := send(t, http.MethodPost, api+change); status != http.StatusOK {
+			t.Fatalf("%s: status %d, %s", change, status, text)
+		}
+	}
+	for _, filter := range []string{"acls?principal=", "acls?q=", "users?q=", "quotas?q="} {
+		for name, want := range map[string]bool{"shop": true, "User:shop": true, "other": false, "User:other": false} {
+			if status, text := send(t, http.MethodGet, api+filter+name); status != http.StatusOK || strings.Contains(text, `shop"`) != want {
+				t.Errorf("%s%s: status %d, %s", filter, name, status, text)
+			}
+		}
+	}
+}
+
+func TestResetReportsWhatItStoresAndToleratesBlanksInItsForm(t *testing.T) {
+	t.Parallel()
+	s := startStandalone(t)
+	s.shell("ringlog topic create b --partitions 1; seq 9 | ringlog produce b; ringlog group reset g --topic b --to 4 --execute")
+	b := startBrowser(t)
+	b.open(s.ui("topics")) // a preview must start on the console itself
+	for entered, want := range map[string]string{" 1": "b:0:1", " +1 ": "b:0:5"} {
+		b.visit(s.ui("reset-offsets?group=g"), "Preview")
+		b.fill("to", entered)
+		b.click("Preview")
+		b.await(`document.querySelector("[name=offsets]")?.value === "` + want + `"`)
+	}
+	b.tolerated = "status of 400"
+	b.visit(s.ui("reset-offsets?group=g&to=+1"), "%2B")
+
+	_, text := send(t, http.MethodPost, "http://"+s.AdminAddress+"/v1/console/reset-offsets?group=g&offsets=b:0:999")
+	for _, want := range []string{`"offsets":"b:0:9"`, `"to":9,`, `"asked":999`} {
+		if !strings.Contains(text, want) || strings.Contains(text, "b,0,999") {
+			t.Errorf("want %s and a command with the stored offset: %s", want, text)
 		}
 	}
 }

@@ -88,6 +88,11 @@ function addressOf(form) {
   return address;
 }
 
+// The broker takes a blank around such a field for a plus that was not escaped, so a stray one must not be sent.
+addEventListener("formdata", ({ target, formData }) => {
+  for (const field of target.querySelectorAll("input[data-trim]")) formData.set(field.name, field.value.trim());
+});
+
 let typing;
 
 addEventListener("input", ({ target }) => {

@@ -20,7 +20,7 @@ type Kind uint8
 const (
 	// Text is one value.
 	Text Kind = iota
-	// Switch is one value: true, false or empty.
+	// Switch is one value: true or false. An empty one, as from an unset variable in a script, is neither.
 	Switch
 	// List may be repeated.
 	List
@@ -92,7 +92,7 @@ func (s Set) Check(values url.Values) error {
 			return fmt.Errorf("unknown parameter %.64q; this request takes %s", name, s)
 		case kind != List && len(values[name]) > 1:
 			return fmt.Errorf("parameter %s is repeated", name)
-		case kind == Switch && !slices.Contains([]string{"", "true", "false"}, values.Get(name)):
+		case kind == Switch && !slices.Contains([]string{"true", "false"}, values.Get(name)):
 			return fmt.Errorf("%s must be true or false, not %.40q", name, values.Get(name))
 		}
 	}
