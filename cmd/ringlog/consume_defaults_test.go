@@ -27,7 +27,7 @@ type consumeSite struct {
 // overBothProtocols runs each test once per protocol.
 func overBothProtocols(t *testing.T, tests map[string]func(consumeSite)) {
 	broker, native := ringlogtest.StartNative(t, ringlogtest.Options{Flags: []string{"--set", "group.initial.rebalance.delay.ms=0",
-		"--set", "offsets.topic.num.partitions=1", "--set", "transaction.state.log.num.partitions=1"}})
+		"--set", "offsets.topic.num.partitions=1", "--set", "transaction.state.log.num.partitions=1", "--set", "group.share.min.record.lock.duration.ms=5000"}})
 	for name, test := range tests {
 		for protocol, flags := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + native} {
 			t.Run(name+"/"+protocol, func(t *testing.T) {

@@ -6,6 +6,9 @@ package main
 //
 // The command has a process group of its own. An interrupt from the terminal thus lets it finish its job, and a stop
 // that has waited long enough reaches its children too.
+//
+// A job whose lock is lost goes to another worker, and its result no longer counts. Its command is therefore stopped at
+// once, and the run goes on with the next job.
 
 import (
 	"bytes"
@@ -24,8 +27,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/client"
 	"ringlog/group/share"
 )
 
@@ -114,8 +119,9 @@ func (c *consumeRun) useRunner() {
 	c.output.Reset(&c.runner.input)
 }
 
-// run gives the job in r.input to the command, and calls renew about once a second. An error ends the run.
-func (r *jobRunner) run(ctx context.Context, job *kgo.Record, attempt int, renew func()) (verdict, error) {
+// run gives the job in r.input to the command, and calls renew about once a second. locked ends when the job's lock is
+// lost. An error ends the run.
+func (r *jobRunner) run(ctx, locked context.Context, job *kgo.Record, attempt int, renew func()) (verdict, error) {
 	defer r.input.Reset()
 	if ctx.Err() != nil {
 		return givenBack, ctx.Err()
@@ -125,15 +131,24 @@ func (r *jobRunner) run(ctx context.Context, job *kgo.Record, attempt int, renew
 	command.Stdin, command.Stdout, command.Stderr = &r.input, r.app.written.Writer, complaint
 	command.Env = r.environment(job, attempt)
 	command.SysProcAttr, command.WaitDelay = jobProcessAttributes(), execDrainTime
-	terminated, err := r.await(ctx, command, renew, func() {
+	lockLost := false
+	announceStop := func() {
 		complaint.say(fmt.Sprintf("stopping: waiting up to %s for the command to finish the job at %s; interrupt again to end it now\n", r.stopGrace, nameJobs([]*kgo.Record{job})))
-	})
+	}
+	announceLoss := func() {
+		lockLost = true
+		complaint.say(fmt.Sprintf("warning: lost the lock of the job at %s; ending its command, because another worker may run the job: %s\n",
+			nameJobs([]*kgo.Record{job}), explainLostLock(context.Cause(locked))))
+	}
+	terminated, err := r.await(ctx, locked, command, renew, announceStop, announceLoss)
 	if command.ProcessState == nil {
 		return givenBack, fmt.Errorf("cannot start the command of --exec, so its job goes back to the queue: %w", err)
 	}
 	state := command.ProcessState
 	reason := complaint.after(state.String())
 	switch code := state.ExitCode(); {
+	case lockLost:
+		return abandoned, ctx.Err()
 	case code == 0 && !terminated: // a command that stops in order on SIGTERM exits with 0 too
 		r.history.noteSuccess()
 		return verdict{kind: share.Accept}, nil
@@ -158,9 +173,9 @@ func (r *jobRunner) failed(job *kgo.Record, attempt int, status, reason string) 
 	return verdict{kind: share.Release, reason: reason}
 }
 
-// await starts the command and waits for its end. terminated says that it had to be stopped after ctx had ended.
-// It calls announceStop when ctx ends.
-func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew, announceStop func()) (terminated bool, err error) {
+// await starts the command and waits for its end. terminated says that it had to be stopped after ctx or locked had
+// ended. It calls announceStop when ctx ends and announceLoss when locked ends, and waits for both calls.
+func (r *jobRunner) await(ctx, locked context.Context, command *exec.Cmd, renew, announceStop, announceLoss func()) (terminated bool, err error) {
 	guard, err := startJobGuard()
 	if err != nil {
 		return false, err
@@ -182,7 +197,7 @@ func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew, announc
 	defer announcing.Wait()
 	signals := make(chan os.Signal, 1)
 	defer signal.Stop(signals)
-	for interrupt := ctx.Done(); ; {
+	for interrupt, loss := ctx.Done(), locked.Done(); ; {
 		select {
 		case err := <-exited:
 			if terminated {
@@ -191,13 +206,22 @@ func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew, announc
 			return terminated, err
 		case <-renewals.C:
 			renew()
+		case <-loss:
+			loss = nil
+			renewals.Stop()
+			if !terminated {
+				terminate = time.After(0)
+			}
+			announcing.Go(announceLoss)
 		case <-interrupt:
-			interrupt, terminate = nil, time.After(r.stopGrace)
-			interrupted = time.Now()
+			interrupt, interrupted = nil, time.Now()
+			if terminate == nil { // otherwise the lock is lost, and the command is ending already
+				terminate = time.After(r.stopGrace)
+				announcing.Go(announceStop) // a blocked output must not hold up the signals
+			}
 			for _, s := range r.app.stopSignals {
 				signal.Notify(signals, s)
 			}
-			announcing.Go(announceStop) // a blocked output must not hold up the signals
 		case <-signals:
 			if time.Since(interrupted) > execSignalLag { // otherwise it is the first one, sent to the process and to its group
 				terminated, kill = true, time.After(0)
@@ -209,6 +233,17 @@ func (r *jobRunner) await(ctx context.Context, command *exec.Cmd, renew, announc
 			_ = syscall.Kill(-command.Process.Pid, syscall.SIGKILL)
 		}
 	}
+}
+
+// explainLostLock puts the codes of both protocols into words. None of them tells the usual causes apart.
+func explainLostLock(cause error) string {
+	for _, code := range []error{client.ErrLockLost, kerr.InvalidRecordState, kerr.InvalidShareSessionEpoch, kerr.ShareSessionNotFound,
+		kerr.NotLeaderForPartition, kerr.FencedLeaderEpoch} {
+		if errors.Is(cause, code) {
+			return "the lock expired, the connection closed, or the partition changed its leader"
+		}
+	}
+	return escapeControls(cause.Error())
 }
 
 func endsWithin(ctx context.Context, limit time.Duration) bool {

@@ -247,7 +247,24 @@ func TestStoppedCommandUsesNoAttempt(t *testing.T) {
 		app := &application{written: &watchedOutput{Writer: signalOnWrite(cancel)}}
 		app.errorOutput, app.environ = io.Discard, append(os.Environ(), "DONE="+done)
 		runner := jobRunner{app: app, command: script, stopGrace: grace, killGrace: 50 * time.Millisecond, outputClosed: func() bool { return false }}
-		if got, err := runner.run(ctx, new(kgo.Record), 1, func() {}); got != givenBack || err != context.Canceled {
+		if got, err := runner.run(ctx, t.Context(), new(kgo.Record), 1, func() {}); got != givenBack || err != context.Canceled {
+			t.Errorf("%s: %+v, %v", script, got, err)
+		}
+	}
+}
+
+func TestCommandWithoutALockHasNoResult(t *testing.T) {
+	t.Parallel()
+	for script, killGrace := range map[string]time.Duration{
+		"echo; exec sleep 1000":                                  time.Hour,
+		"trap 'exit 0' TERM; echo; while :; do sleep 0.05; done": time.Hour,
+		"trap '' TERM; echo; sleep 1000":                         time.Millisecond,
+	} {
+		locked, loseLock := context.WithCancel(t.Context())
+		app := &application{written: &watchedOutput{Writer: signalOnWrite(loseLock)}}
+		app.errorOutput, app.environ = io.Discard, os.Environ()
+		runner := jobRunner{app: app, command: script, stopGrace: time.Hour, killGrace: killGrace}
+		if got, err := runner.run(t.Context(), locked, new(kgo.Record), 1, func() {}); got != abandoned || err != nil {
 			t.Errorf("%s: %+v, %v", script, got, err)
 		}
 	}
@@ -258,7 +275,7 @@ func TestCommandThatCrashesFailsItsJob(t *testing.T) {
 	app := &application{written: &watchedOutput{Writer: io.Discard}}
 	app.errorOutput = io.Discard
 	runner := jobRunner{app: app, command: "printf '%01000d\\nthe end\\n' 0 >&2; kill -9 $$", outputClosed: func() bool { return false }}
-	got, err := runner.run(t.Context(), new(kgo.Record), 1, func() {})
+	got, err := runner.run(t.Context(), t.Context(), new(kgo.Record), 1, func() {})
 	if err != nil || got.kind != share.Release || len(got.reason) != share.ReasonBytesMax || !strings.HasPrefix(got.reason, "signal: killed: 000") || !strings.HasSuffix(got.reason, "0 the end") {
 		t.Errorf("%+v, %v", got, err)
 	}

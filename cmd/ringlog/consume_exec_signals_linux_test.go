@@ -22,6 +22,37 @@ func TestCommandEndsWithItsWorker(t *testing.T) {
 	overBothProtocols(t, map[string]func(consumeSite){"killed": commandDiesWithAKilledWorker, "interrupted": interruptNamesTheAwaitedJob})
 }
 
+func TestCommandEndsWithItsLock(t *testing.T) {
+	t.Parallel()
+	overBothProtocols(t, map[string]func(consumeSite){"frozen": frozenWorkerEndsItsCommand})
+}
+
+func frozenWorkerEndsItsCommand(s consumeSite) {
+	s.run(exitOK, "", "config set group TOPIC share.record.lock.duration.ms=5000")
+	worker, output := s.startStubbornJob()
+	s.check(worker.Process.Signal(syscall.SIGSTOP))
+	s.expect("consume TOPIC --queue TOPIC -n 1", "a\n") // once the lock has expired
+	s.run(exitOK, "b\n", "produce TOPIC -p 1")
+	s.check(worker.Process.Signal(syscall.SIGCONT))
+	var warnings string
+	for {
+		line, err := output.ReadString('\n')
+		s.check(err)
+		if line == "begun\n" { // the next job
+			break
+		}
+		warnings += line
+	}
+	requireAll(s.t, warnings, "lost the lock of the job at offset 0 of "+s.topic+", partition 1", "the lock expired")
+	if strings.Contains(warnings, "did not confirm") {
+		s.t.Errorf("the loss is reported twice: %s", warnings)
+	}
+	s.check(worker.Process.Kill())
+	_ = worker.Wait()            // reports the signal
+	_, err := io.ReadAll(output) // a survivor of the first command would keep it open
+	s.check(err)
+}
+
 // startStubbornJob returns a worker process whose command and its child ignore SIGTERM. The output of all three ends
 // when the last of them has exited.
 func (s consumeSite) startStubbornJob() (worker *exec.Cmd, output *bufio.Reader) {
@@ -72,7 +103,7 @@ func TestSecondSignalEndsTheCommand(t *testing.T) {
 		}
 	}()
 	runner := jobRunner{app: app, command: "trap '' TERM; echo; sleep 1000", stopGrace: patience, outputClosed: func() bool { return false }}
-	if got, err := runner.run(ctx, new(kgo.Record), 1, func() {}); got != givenBack || err != context.Canceled || finished.Err() != nil {
+	if got, err := runner.run(ctx, t.Context(), new(kgo.Record), 1, func() {}); got != givenBack || err != context.Canceled || finished.Err() != nil {
 		t.Errorf("%+v, %v; waited for the grace period: %t", got, err, finished.Err() != nil)
 	}
 }

@@ -111,7 +111,8 @@ func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails)
 		if records, err = c.pollQueue(ctx, leaders); len(records) > 0 {
 			leaders.busy.Store(true)
 			leaders.pauseEmpty(ctx, known, records[0])
-			err = cmp.Or(c.workAndAck(ctx, known, records), err)
+			c.warnOfFailedAcks(&failed, nil) // an earlier failure says nothing about the new locks
+			err = cmp.Or(c.workAndAck(ctx, known, records, &failed), err)
 			leaders.busy.Store(false)
 		}
 		if err == nil && (len(records) == 0 || time.Now().After(checkAt) && c.wanted() > 0) {
@@ -123,16 +124,20 @@ func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails)
 		if err == nil && len(records) == 0 {
 			done, err = c.drained(ctx, known)
 		}
-		if lost := failed.take(records); lost != nil {
-			c.doubt = c.unconfirmed(lost)
-			fmt.Fprintf(c.app.errorOutput, "warning: %v\n", c.doubt)
-		}
+		c.warnOfFailedAcks(&failed, records)
 		if done && c.ack == ackAccept {
 			c.doubt = nil // a drained queue delivers nothing again
 		}
 		done = done || c.wanted() == 0
 	}
 	return err
+}
+
+func (c *consumeRun) warnOfFailedAcks(failed *failedAcks, jobs []*kgo.Record) {
+	if lost := failed.take(jobs); lost != nil {
+		c.doubt = c.unconfirmed(lost)
+		fmt.Fprintf(c.app.errorOutput, "warning: %v\n", c.doubt)
+	}
 }
 
 func (c *consumeRun) openLeaders() (*queueLeaders, error) {
@@ -271,11 +276,23 @@ func (c *consumeRun) judgeQueue(fetches kgo.Fetches) error {
 }
 
 // workAndAck renews the locks of the records that are not finished yet.
-func (c *consumeRun) workAndAck(ctx context.Context, known kadm.TopicDetails, records []*kgo.Record) error {
-	verdicts, err := c.work(ctx, records, int(records[0].DeliveryCount()), func(soFar []verdict) {
+//
+// The Kafka client repeats a renewal that the leader has turned away for the moment, for as long as the lock lasts, so
+// neither that nor a slow response counts as a lost lock. It reports a failure only if the leader has refused the
+// renewal, or if the share session has ended, without which the job can be neither renewed nor finished.
+func (c *consumeRun) workAndAck(ctx context.Context, known kadm.TopicDetails, records []*kgo.Record, failed *failedAcks) error {
+	locked, loseLock := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer loseLock(nil)
+	verdicts, err := c.work(ctx, locked, records, int(records[0].DeliveryCount()), func(soFar []verdict) {
 		_ = c.acknowledge(ctx, known, records, soFar) // the last call reports a failure
+		if cause := failed.causeFor(records[0]); cause != nil {
+			loseLock(cause)
+		}
 	})
-	if lost := c.acknowledge(ctx, known, records, verdicts); lost != nil && err == nil {
+	lost := c.acknowledge(ctx, known, records, verdicts)
+	if verdicts[0].lockLost {
+		_ = failed.take(records) // the runner has reported it
+	} else if lost != nil && err == nil {
 		return c.unconfirmed(fmt.Errorf("%s: %w", nameJobs(records), lost))
 	}
 	return err
@@ -283,8 +300,8 @@ func (c *consumeRun) workAndAck(ctx context.Context, known kadm.TopicDetails, re
 
 // work prints jobs or runs the command of --exec, and returns a verdict for each, also with an error. Meanwhile it
 // passes the verdicts so far to progress, about once a second, with renewals for the others.
-// REQUIRES: with --exec there is one job, which is on that attempt.
-func (c *consumeRun) work(ctx context.Context, jobs []*kgo.Record, attempt int, progress func([]verdict)) ([]verdict, error) {
+// REQUIRES: with --exec there is one job, which is on that attempt, and locked ends when its lock is lost.
+func (c *consumeRun) work(ctx, locked context.Context, jobs []*kgo.Record, attempt int, progress func([]verdict)) ([]verdict, error) {
 	after := func(delivered int, others verdict) []verdict {
 		return append(slices.Repeat([]verdict{jobVerdicts[c.ack]}, delivered), slices.Repeat([]verdict{others}, len(jobs)-delivered)...)
 	}
@@ -293,7 +310,7 @@ func (c *consumeRun) work(ctx context.Context, jobs []*kgo.Record, attempt int, 
 	verdicts := after(delivered, givenBack)
 	switch {
 	case delivered == len(jobs) && c.runner != nil:
-		verdicts[0], err = c.runner.run(ctx, jobs[0], attempt, func() { progress(after(0, renewal)) })
+		verdicts[0], err = c.runner.run(ctx, locked, jobs[0], attempt, func() { progress(after(0, renewal)) })
 	case delivered == len(jobs):
 	case err == nil && c.haltedByRecord:
 		verdicts[delivered] = verdict{kind: share.Release, reason: c.halted.Error()}
@@ -312,12 +329,17 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	var printing sync.Mutex // guards failed and the state of the run, because Work may return before its handler
-	var warning sync.Mutex  // guards rejected and doubt
+	var warning sync.Mutex  // guards rejected, doubt and reportedLoss
 	var failed, rejected, doubt error
+	var reportedLoss jobPosition // the job whose lost lock the runner has just reported
 	config := client.WorkerConfig{Group: c.queue, Topics: topics, OnError: func(err error) {
 		warning.Lock()
 		defer warning.Unlock()
 		if job, ok := errors.AsType[*client.JobError](err); ok && errors.Is(job, client.ErrUnconfirmed) {
+			if reportedLoss == (jobPosition{job.Topic, job.Partition, job.Offset}) {
+				reportedLoss = jobPosition{}
+				return
+			}
 			doubt = c.unconfirmed(job)
 		} else if errors.Is(err, client.ErrAuthentication) && working.Err() == nil { // the worker would retry forever
 			rejected = client.ErrAuthentication
@@ -347,14 +369,19 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		config.Flush, c.sync = c.sync, nil
 	}
 	var out kgo.Record
-	err = cluster.Work(working, config, func(_ context.Context, job client.Job) error {
+	err = cluster.Work(working, config, func(locked context.Context, job client.Job) error {
 		printing.Lock()
 		defer printing.Unlock()
 		if failed != nil || c.stopped() {
 			return givenBack.native()
 		}
 		var verdicts []verdict
-		verdicts, failed = c.work(ctx, []*kgo.Record{toKafkaRecord(job.Record, &out)}, job.Attempt, func([]verdict) {}) // the worker renews the locks
+		verdicts, failed = c.work(ctx, locked, []*kgo.Record{toKafkaRecord(job.Record, &out)}, job.Attempt, func([]verdict) {}) // the worker renews the locks
+		if verdicts[0].lockLost {
+			warning.Lock()
+			reportedLoss = jobPosition{job.Topic, job.Partition, job.Offset}
+			warning.Unlock()
+		}
 		if failed != nil || c.wanted() == 0 {
 			stop()
 		}

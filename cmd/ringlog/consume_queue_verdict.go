@@ -32,10 +32,15 @@ type verdict struct {
 	kind   share.AckType
 	delay  time.Duration // of a postponement
 	reason string
+	// lockLost says that the job has no result, and that the user has been told so.
+	lockLost bool
 }
 
 // givenBack is the verdict on a job that has not begun.
 var givenBack = verdict{kind: share.Postpone}
+
+// abandoned is the verdict on a job whose command was ended for a lost lock. The Kafka client would accept a job without one.
+var abandoned = verdict{kind: share.Postpone, lockLost: true}
 
 // native returns the verdict as the result of a client.Handler.
 func (v verdict) native() error {
@@ -102,6 +107,13 @@ func (f *failedAcks) note(_ *kgo.Client, results kgo.ShareAckResults) {
 		}
 		f.causes[topicPartition{result.Topic, result.Partition}] = result.Err
 	}
+}
+
+// causeFor returns the failure in a job's partition since the last take, or nil.
+func (f *failedAcks) causeFor(job *kgo.Record) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.causes[topicPartition{job.Topic, job.Partition}]
 }
 
 // take returns the failures since its last call, during which jobs were acknowledged, or nil.
