@@ -33,27 +33,37 @@ func WarnOfTrim(ctx context.Context, client *kgo.Client, topic string, ranges ma
 			if exported == nil {
 				exported = exportProgress(ctx, client, q.Group, topic)
 			}
-			progress, found := exported[p.Partition]
-			if state, err := progress.Partition(-1); found && progress.Error == "" && err == nil {
-				var unlisted int64
-				unfinished, dead, unlisted = trimmed.jobsIn(state)
-				exact = exact && unlisted == 0
-				dead += unlisted
-			} else {
-				unfinished, dead = min(unfinished, trimmed.To-trimmed.From), min(dead, trimmed.To-trimmed.From)
-				exact = false
-			}
+			unfinished, dead, known := trimmed.count(p, exported)
+			exact = exact && known
 			jobs.Add(q.Group, unfinished, dead)
 		}
 	}
 	if len(jobs.queues) == 0 {
 		return ""
 	}
-	bound := ""
-	if !exact {
-		bound = "up to "
+	return fmt.Sprintf("The records before that position include jobs of %s: %s%s. They are deleted with the records.", nameQueues(jobs.queues), upTo(exact), jobCounts(jobs.unfinished, jobs.dead))
+}
+
+func upTo(exact bool) string {
+	if exact {
+		return ""
 	}
-	return fmt.Sprintf("The records before that position include jobs of %s: %s%s. They are deleted with the records.", nameQueues(jobs.queues), bound, jobCounts(jobs.unfinished, jobs.dead))
+	return "up to "
+}
+
+// count returns a queue's jobs in the range. Unless exact is set, the counts are upper bounds.
+func (r TrimmedRange) count(p Partition, exported queuetag.Exported) (unfinished, dead int64, exact bool) {
+	progress, found := exported[p.Partition]
+	if state, err := progress.Partition(-1); found && progress.Error == "" && err == nil {
+		unfinished, dead, unlisted := r.jobsIn(state)
+		return unfinished, dead + unlisted, unlisted == 0
+	}
+	unfinished, dead = p.jobs()
+	firstUnfinished := r.From
+	if p.Start != nil {
+		firstUnfinished = max(r.From, *p.Start)
+	}
+	return min(unfinished, max(r.To-firstUnfinished, 0)), min(dead, r.To-r.From), false
 }
 
 // jobsIn trims a copy of a queue's state. unlisted is how many further dead jobs may lie in the range.

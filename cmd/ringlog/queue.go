@@ -206,10 +206,10 @@ func (app *application) warnAboutQueue(q *queueadmin.Queue) {
 			warn("dead letters cannot be written and are being retried: %s", p.DeadLetterError)
 		}
 		if p.Counts != nil && p.Lost > 0 {
-			warn("retention or a loss in the log removed %s", count(int(p.Lost), "unfinished record"))
+			warn("retention, a trim or a loss in the log removed %s", count(int(p.Lost), "unfinished record"))
 		}
 		if p.Counts != nil && p.DeadRemoved > 0 {
-			warn("retention removed %s", count(int(p.DeadRemoved), "dead job"))
+			warn("retention, a trim or compaction removed %s", count(int(p.DeadRemoved), "dead job"))
 		}
 	}
 }

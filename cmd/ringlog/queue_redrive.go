@@ -302,7 +302,7 @@ func (app *application) printRedrive(r redriveReport, failed bool) {
 		fmt.Fprintf(app.errorOutput, "warning: %d letters could be matched only by offset; if the source or the dead-letter topic has lost its end since they were written, check their jobs\n", r.Unverified)
 	}
 	if r.DeadRemoved > 0 {
-		fmt.Fprintf(app.errorOutput, "retention has removed %s since the queue's last reset\n", count(int(r.DeadRemoved), "dead job"))
+		fmt.Fprintf(app.errorOutput, "retention, a trim or compaction has removed %s since the queue's last reset\n", count(int(r.DeadRemoved), "dead job"))
 	}
 	if err := r.ExpiredError(); err != nil && !r.Execute {
 		effect := "stops reading letters there"

@@ -56,11 +56,12 @@ func (app *application) resetQueue(ctx context.Context, client *kgo.Client, admi
 	}
 	described, exists := listed[id]
 	queue := offsetreset.Group{ID: id, Exists: exists, Active: exists && hasMembers(described.State)}
+	backlog := new(queueadmin.Queue)
 	if exists {
 		if !isQueue(described) {
 			return notAQueue(id)
 		}
-		backlog, err := queueadmin.DescribeBacklog(ctx, client, id)
+		backlog, err = queueadmin.DescribeBacklog(ctx, client, id)
 		if err != nil {
 			return groupFailure(id, err)
 		}
@@ -70,6 +71,11 @@ func (app *application) resetQueue(ctx context.Context, client *kgo.Client, admi
 	}
 	request.Walk = kafkaWalker(client, readCommitted)
 	plan, err := offsetreset.New(ctx, kafkaLogs{admin}, queue, request)
+	if err == nil {
+		for _, warning := range queueadmin.WarnOfReset(ctx, client, backlog, plan.Rows) {
+			fmt.Fprintln(app.errorOutput, "warning:", warning)
+		}
+	}
 	if err == nil && execute {
 		results, failed := admin.AlterShareGroupOffsets(ctx, id, plannedOffsets(plan))
 		err = cmp.Or(failed, results.Error())

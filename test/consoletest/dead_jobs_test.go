@@ -64,10 +64,10 @@ func (s *site) testDeadJobsAfterRetention(b *browser) {
 	s.addDeadJobs("expiring", 10, false)
 	b.visit(s.ui("queue?group=expiring"), "Dead\n10\n")
 	s.command("ringlog topic alter expiring --set retention.ms=1000 --set segment.ms=1000 --yes")
-	b.visit(s.ui("queue?group=expiring"), "Dead\n0\n", "Retention removed 10 dead jobs")
+	b.visit(s.ui("queue?group=expiring"), "Dead\n0\n", "Retention, a trim or compaction removed 10 dead jobs")
 	b.sound()
 	b.click("Dead jobs")
-	b.expect("No dead jobs", "Retention removed 10 dead jobs")
+	b.expect("No dead jobs", "Retention, a trim or compaction removed 10 dead jobs")
 	b.visit(s.ui("queues?q=expiring"), "expiring\t0\t0\t0\t0\t–\t0\t0")
 }
 

@@ -27,7 +27,7 @@ func (s site) testRetentionOfDeadJobs(t *testing.T) {
 	wantText(t, q.run("queue describe NAME --json"), `"dead": 6, "lost": 0, "dead_removed": 4`)
 	wantText(t, q.run("queue redrive NAME"), "aged 0 4-9 1 rejected broken", "dlq.aged 6 0 4 0 0")
 	q.run("topic trim NAME --to end --yes")
-	q.wantFailure("queue describe NAME", 0, "retention removed 10 dead jobs")
+	q.wantFailure("queue describe NAME", 0, "retention, a trim or compaction removed 10 dead jobs")
 	q.wantFailure("queue redrive NAME --source NAME:0:3 --execute", 5, "0 re-driven; 1 removed by retention")
 	s.awaitMetric(q, `ringlog_queue_records{group="NAME",state="dead"} 0`)
 	s.awaitMetric(q, `ringlog_queue_records{group="NAME",state="dead_removed"} 10`)
@@ -127,6 +127,25 @@ func (s site) testTrimOfJobs(t *testing.T) {
 	q.wantFailure("topic trim NAME --to 4 --yes", 0, ": 1 unfinished and 2 dead")
 	wantText(t, q.run("queue describe NAME --json"), `"dead": 0, "lost": 1, "dead_removed": 2`)
 	q.wantFailure("topic trim NAME --to end --yes", 0, ": 2 unfinished and 0 dead")
+}
+
+func (s site) testResetPastJobs(t *testing.T) {
+	q := s.newQueue(t, "skipping", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.produce("c", "d", "e")
+	q.await("the worker to leave", func(d *queueadmin.Queue) bool { return len(d.Workers) == 0 })
+	for _, step := range []struct{ flags, want string }{
+		{"--to start", ": 2 dead."}, {"--to 1", ": 1 dead."}, {"--to 2", ""}, {"--to +1", ": 1 unfinished."},
+		{"--to end --execute", ": 3 unfinished."}, {"--to end", ""}, {"--to 1 --execute", ": 1 dead."},
+	} {
+		_, warnings, code := q.try("queue reset NAME " + step.flags)
+		if code != 0 || !strings.Contains(warnings, step.want) || strings.Count(warnings, "include jobs") != min(len(step.want), 1) {
+			t.Errorf("%s: exit code %d, want the warning %q: %s", step.flags, code, step.want, warnings)
+		}
+	}
+	wantText(t, q.run("queue describe NAME --json"), `"dead": 1,`)
+	q.wantLines(drain, "b", "c", "d", "e")
 }
 
 func (s site) testDeletionOfAQueueWithJobs(t *testing.T) {

@@ -46,7 +46,7 @@ func TestOneBroker(t *testing.T) {
 		"partial redrive": s.testPartialRedrive, "position lag": s.testRedrivePositionHasNoLag,
 		"misspelled letters": s.testMisspelledDeadLetterTopic, "deleted jobs": s.testDeletionOfATopicWithJobs,
 		"concurrent copies": s.testConcurrentRepublishing, "held position": s.testRedriveWhileAnotherRepublishes, "no copies": s.testRepublishingWithoutCopies,
-		"trimmed jobs": s.testTrimOfJobs, "deleted queue": s.testDeletionOfAQueueWithJobs,
+		"trimmed jobs": s.testTrimOfJobs, "reset past jobs": s.testResetPastJobs, "deleted queue": s.testDeletionOfAQueueWithJobs,
 		"expired letters": s.testRedrivePastExpiredLetters, "unknown sources": s.testRedriveOfUnknownSources,
 	} {
 		t.Run(name, func(t *testing.T) {
