@@ -58,6 +58,9 @@ func usageFailure(err error, command *cobra.Command) *failure {
 	if number, is := errors.AsType[*strconv.NumError](err); is {
 		text = strings.TrimSuffix(text, number.Error()) + wantedNumber(number)
 	}
+	if repeated, is := errors.AsType[repeatedFlagError](err); is {
+		text = repeated.Error() // pflag adds the value
+	}
 	hint := "see: " + command.CommandPath() + " --help"
 	if arguments := command.Flags().Args(); command.HasAvailableSubCommands() && len(arguments) > 0 {
 		command.SuggestionsMinimumDistance = 2 // letters, as cobra has it for what it suggests itself

@@ -53,6 +53,9 @@ func groupedFlagUsages(command *cobra.Command, columns int) string {
 // printedFlag returns a copy of a flag for help, in which pflag does not append "[=true|false]" to the name of a switch.
 func printedFlag(flag *pflag.Flag) *pflag.Flag {
 	printed := *flag
+	if single, is := flag.Value.(*singleFlag); is {
+		printed.Value = single.Value // pflag decides by its own types whether to show a default
+	}
 	if flag.Value.Type() == "bool" {
 		printed.Value = struct{ pflag.Value }{flag.Value} // hides IsBoolFlag
 	}

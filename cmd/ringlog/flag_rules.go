@@ -66,13 +66,9 @@ var flagRules = map[string][]flagRule{
 	"topic alter":   {{flag: "force", needs: []string{"partitions"}}},
 }
 
-var (
-	// selectingFlags choose what a command works on. An empty value, as from an unset shell variable, must not select
-	// everything.
-	selectingFlags = []string{"topic", "topics", "partition", "queue", "id", "log", "source", "offsets", "broker", "user", "ip", "owner", "name"}
-	// filteringFlags are like selectingFlags, but have a use for an empty value.
-	filteringFlags = []string{"group", "groups", "exclude-groups", "client-id", "filter", "search"}
-)
+// selectingFlags choose what a command works on. An empty value, as from an unset shell variable, must not select
+// everything.
+var selectingFlags = []string{"topic", "topics", "partition", "queue", "id", "log", "source", "offsets", "broker", "user", "ip", "owner", "name"}
 
 func checkFlags(command *cobra.Command, arguments []string) error {
 	line := flagLine{command, arguments}
@@ -146,34 +142,53 @@ func spellTerms(terms ...string) string {
 	return strings.Join(spelled, " or ")
 }
 
-// rejectRepeats keeps a second selection from silently replacing the first. Other flags follow the convention that the
-// last value wins, and so do those of plan and perf, where these names are inputs.
+var (
+	// overridableFlags follow the convention that the last value wins, so that a wrapper script can give them a default.
+	// They say where a command connects, how long it waits and how it reports, and not what it does.
+	overridableFlags = []string{"brokers", "admin", "timeout", "wait", "json", "format", "log-level"}
+	// collectingFunctions are the flags of type func that use every value.
+	collectingFunctions = []string{"set", "nic"}
+)
+
+// rejectRepeats keeps a second value of a flag from silently replacing the first.
 func rejectRepeats(root *cobra.Command) {
 	everyCommand(root, func(command *cobra.Command) {
-		if first, _, _ := strings.Cut(subcommandPath(command), " "); first == "plan" || first == "perf" {
-			return
-		}
-		for _, name := range slices.Concat(selectingFlags, filteringFlags) {
-			if flag := command.Flags().Lookup(name); flag != nil {
-				if _, isList := flag.Value.(pflag.SliceValue); !isList {
-					flag.Value = &singleFlag{Value: flag.Value}
-				}
+		command.Flags().VisitAll(func(flag *pflag.Flag) {
+			_, isList := flag.Value.(pflag.SliceValue)
+			collects := flag.Value.Type() == "func" && slices.Contains(collectingFunctions, flag.Name)
+			if !isList && !collects && !slices.Contains(overridableFlags, flag.Name) {
+				flag.Value = &singleFlag{Value: flag.Value, name: flag.Name}
 			}
-		}
+		})
 	})
 }
 
-// singleFlag takes one value.
+// singleFlag takes one value, which may be repeated.
 type singleFlag struct {
 	pflag.Value
+	name  string
 	given *string
 }
 
 // Set implements pflag.Value.
 func (f *singleFlag) Set(text string) error {
-	if f.given != nil && *f.given != text {
-		return fmt.Errorf("it takes one value, and was already given as %q", *f.given)
+	if f.given == nil {
+		f.given = &text
+		return f.Value.Set(text)
 	}
-	f.given = &text
-	return f.Value.Set(text)
+	if *f.given == text {
+		return nil
+	}
+	before := f.String()
+	if f.Type() == "func" || f.Value.Set(text) != nil || f.String() != before { // 60s and 1m are the same value
+		return repeatedFlagError{f.name}
+	}
+	return nil
+}
+
+// repeatedFlagError does not quote the values, which may be passwords.
+type repeatedFlagError struct{ name string }
+
+func (e repeatedFlagError) Error() string {
+	return fmt.Sprintf("--%s takes one value, but was given different ones", e.name)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -61,23 +62,62 @@ func TestFlagRulesNameFlags(t *testing.T) {
 	}
 }
 
-func TestEverySelectionIsNeitherEmptyNorReplaced(t *testing.T) {
+func TestNoSelectionIsEmpty(t *testing.T) {
 	documented(func(command *cobra.Command) {
 		name := subcommandPath(command)
-		for _, selecting := range slices.Concat(selectingFlags, filteringFlags) {
-			flag := command.Flags().Lookup(selecting)
-			if flag == nil {
-				continue
-			}
-			if slices.Contains(selectingFlags, selecting) && usageError(t, name, "--"+selecting+"=") == "" {
+		for _, selecting := range selectingFlags {
+			if command.Flags().Lookup(selecting) != nil && usageError(t, name, "--"+selecting+"=") == "" {
 				t.Errorf("%s takes an empty --%s", name, selecting)
-			}
-			_, isList := flag.Value.(pflag.SliceValue)
-			if !isList && name != "plan" && !strings.HasPrefix(name, "perf") && !strings.Contains(usageError(t, name, "--"+selecting+"=1", "--"+selecting+"=2"), "one value") {
-				t.Errorf("%s ignores the first of two --%s", name, selecting)
 			}
 		}
 	})
+}
+
+func TestNoFlagIsReplacedByARepeat(t *testing.T) {
+	samples := [][2]string{{"1", "2"}, {"1s", "2s"}, {"true", "false"}, {"1MB/s", "2MB/s"}, {"4000000001", "4000000002"}}
+	documented(func(command *cobra.Command) {
+		command.Flags().VisitAll(func(flag *pflag.Flag) {
+			name, kind := subcommandPath(command), flag.Value.Type()
+			isList := strings.HasSuffix(kind, "Slice") || strings.HasSuffix(kind, "Array") || strings.Contains(flag.Usage, "(repeatable)") || kind == "func" && flag.Name == "nic"
+			if isList || slices.Contains(overridableFlags, flag.Name) {
+				return
+			}
+			for _, values := range samples {
+				flags := findCommand(t, name).Flags()
+				if flags.Set(flag.Name, values[0]) != nil {
+					continue
+				}
+				if err := flags.Set(flag.Name, values[0]); err != nil {
+					t.Errorf("%s rejects the same --%s twice: %v", name, flag.Name, err)
+				}
+				if _, rejected := errors.AsType[repeatedFlagError](flags.Set(flag.Name, values[1])); !rejected {
+					t.Errorf("%s ignores the first of two --%s", name, flag.Name)
+				}
+				return
+			}
+			t.Errorf("%s: no sample suits --%s", name, flag.Name)
+		})
+	})
+}
+
+func TestHarmlessRepeatsAreAccepted(t *testing.T) {
+	for name, flags := range map[string]string{
+		"topic list":   "--brokers a:1 -b b:1 --timeout 1s --timeout 2s --json --json=false",
+		"produce":      "--linger 60s --linger 1m",
+		"perf run":     "--set partitions=1 --set groups=2",
+		"topic create": "--config a=1 --config b=2",
+	} {
+		if got := usageError(t, name, strings.Fields(flags)...); got != "" {
+			t.Errorf("%s %s: %s", name, flags, got)
+		}
+	}
+}
+
+func TestRepeatedFlagIsNotQuoted(t *testing.T) {
+	_, complaint, code := script{}.execute(t, nil, "serve", "--bootstrap-user", "a:secret", "--bootstrap-user", "b:secret", "--no-such-flag")
+	if code != exitUsage || !strings.Contains(complaint, "--bootstrap-user takes one value") || strings.Contains(complaint, "secret") {
+		t.Errorf("exit code %d: %s", code, complaint)
+	}
 }
 
 func TestFlagsWithoutEffectAreRejected(t *testing.T) {
@@ -92,6 +132,8 @@ func TestFlagsWithoutEffectAreRejected(t *testing.T) {
 		"consume t --queue=":                                         "--queue must not be empty",
 		"consume t --filter a --filter b":                            "one value",
 		"dump --verify --from 5":                                     "--verify cannot be used with --from",
+		"serve -c secure.toml --config base.toml":                    "--config takes one value",
+		"topic trim t --to 7d --to 0s":                               "--to takes one value",
 		"dump --records":                                             "--records needs an argument",
 		"dump t --include-aborted":                                   "--include-aborted needs --records",
 		"perf run --list bulk":                                       "--list cannot be used with an argument",

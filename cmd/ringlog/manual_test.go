@@ -113,6 +113,9 @@ With --json, every command prints one JSON value, or one line per record, batch 
 standard error. Tables fit the terminal or COLUMNS; in a pipe each row is one line. The topic, config, produce,
 consume, group and lag commands work with any Kafka-compatible broker.
 
+A flag that takes one value cannot be repeated with another. Only --brokers, --admin, --timeout, --wait, --json,
+--format and --log-level take their last value, so that a wrapper script can give them a default.
+
 | Exit code | Meaning |
 |---|---|
 `)

@@ -110,9 +110,9 @@ errors, 130 interrupted.`,
 		}
 	}
 	acceptUnits(root)
-	acceptAliases(root) // after acceptUnits, so that both names share one parser
 	acceptYes(root)
 	rejectRepeats(root)
+	acceptAliases(root) // last, so that both names share one parser
 	app.complete(root)
 	fitHelp(root)
 	return root

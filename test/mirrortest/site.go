@@ -17,6 +17,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/broker/mirror"
+	"ringlog/test/kit/ringlogtest"
 )
 
 // Name is that of the mirror in every test.
@@ -96,7 +97,7 @@ func (s *Site) rejects(text, verb string, flags ...string) {
 // Copy creates the mirror for all topics and groups of source.
 func (s *Site) Copy(source *Site, flags ...string) {
 	s.Helper()
-	flags = append([]string{"--source", source.Brokers, "--interval", "200ms"}, flags...)
+	flags = ringlogtest.Override([]string{"--source", source.Brokers, "--interval", "200ms"}, flags...)
 	for _, selection := range []string{"--topics", "--groups"} {
 		if !slices.Contains(flags, selection) {
 			flags = append(flags, selection, ".*")

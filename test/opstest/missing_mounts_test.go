@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -60,7 +61,7 @@ func TestBrokersWithoutTheirMountsRetireNoLastCopy(t *testing.T) {
 	}
 	for _, n := range s.Controllers {
 		s.recover(n, "--join")
-		n.Argv = append(n.Argv, "--peers", strings.Join(peers, ","))
+		n.Argv = ringlogtest.Override(n.Argv, "--peers", strings.Join(peers, ","))
 	}
 	must(t, first.Start(t.Context()))
 	for _, n := range s.Controllers {

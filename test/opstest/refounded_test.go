@@ -10,6 +10,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/raftctl"
+	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -49,7 +50,7 @@ func TestClusterThatWipedControllersFoundAgainIsNotHealthy(t *testing.T) {
 		peers = append(peers, n.Peer)
 	}
 	for _, n := range s.Controllers {
-		n.Argv = append(n.Argv, "--peers", strings.Join(peers, ","))
+		n.Argv = ringlogtest.Override(n.Argv, "--peers", strings.Join(peers, ","))
 	}
 	must(t, s.Start(t.Context()))
 	s.expect(s.written)
