@@ -22,6 +22,8 @@ var clientSettings = []string{
 	"ssl.keystore.location", "ssl.keystore.key", "ssl.truststore.location",
 }
 
+var errEmptyVariable = errors.New("is empty")
+
 // variable is an environment variable with one of variablePrefixes.
 type variable struct {
 	name, value string
@@ -73,7 +75,7 @@ func (c *Config) setVariable(v variable) error {
 		return nil
 	}
 	if v.value == "" && !security.MayBeEmpty(v.setting) {
-		notes.skipped = append(notes.skipped, fmt.Errorf("%s is empty", v.name))
+		notes.skipped = append(notes.skipped, fmt.Errorf("%s %w", v.name, errEmptyVariable))
 		return nil
 	}
 	if v.setting == "data-dir" && strings.Contains(v.name, "_LOG_") {

@@ -166,6 +166,17 @@ type configNotes struct {
 	skipped   []error  // why other variables were not applied
 }
 
+// variableWarnings returns the skipped variables that log warns about. An empty one is routine in templates.
+func (n *configNotes) variableWarnings() (warnings []SettingWarning) {
+	for _, reason := range n.skipped {
+		if !errors.Is(reason, errEmptyVariable) {
+			warnings = append(warnings, SettingWarning{Setting: "environment", Problem: reason.Error(),
+				Consequence: "the broker starts without the variable", Remedy: "correct the variable, or remove it"})
+		}
+	}
+	return warnings
+}
+
 func (n *configNotes) log(log *slog.Logger) {
 	if len(n.applied) > 0 {
 		log.Info("environment variables applied", "variables", n.applied)

@@ -36,7 +36,7 @@ func (c *Config) Warnings(ctx context.Context) []SettingWarning {
 	if err != nil {
 		return nil
 	}
-	return r.warnings(ctx)
+	return append(r.warnings(ctx), r.notes.variableWarnings()...)
 }
 
 func (r *resolved) warnings(ctx context.Context) []SettingWarning {

@@ -215,6 +215,8 @@ type Network struct {
 type Broker struct {
 	Asked   string `json:"asked,omitempty"` // addresses
 	Refusal string `json:"refusal,omitempty"`
+	// TimedOut says that the port accepts connections, and that Refusal is a timeout.
+	TimedOut bool `json:"timed_out,omitempty"`
 	// Skipped is why the listener was not asked, although a broker may run there.
 	Skipped string `json:"skipped,omitempty"`
 	// Named: a person has said that there is a broker; else it was looked for where one with these settings would be.
@@ -276,6 +278,8 @@ type Member struct {
 	Address string `json:"address"`
 	// Refusal is why it cannot be reached there.
 	Refusal string `json:"refusal,omitempty"`
+	// TimedOut is as in Broker.
+	TimedOut bool `json:"timed_out,omitempty"`
 	// AnsweredAs is the id that whoever answers there has, -1 when it was not asked; and
 	// Told the address that it gives for itself.
 	AnsweredAs int32  `json:"answered_as"`

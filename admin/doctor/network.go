@@ -80,6 +80,12 @@ func examineAdvertised(f *Facts, l *list) {
 	}
 }
 
+// The cause and remedy of a timeout at a port that accepts connections.
+const (
+	timeoutWhy = "the link is slow, or the broker is overloaded or hangs; TLS and SASL take several round trips before the first request"
+	timeoutDo  = "run doctor again with a longer --timeout, such as 30s; if that times out too, check the broker's log"
+)
+
 func examineBroker(f *Facts, l *list) {
 	const check = "broker"
 	switch b := &f.Broker; {
@@ -91,6 +97,8 @@ func examineBroker(f *Facts, l *list) {
 		l.ok(check, "not checked as a client: %s", b.Skipped)
 		l.withoutResult()
 	case b.Asked == "":
+	case b.TimedOut && (b.Named || f.Directory.Holder != ""):
+		l.fail(check, b.Asked+" accepts connections, but the request timed out", timeoutWhy, timeoutDo)
 	case b.Refusal != "" && f.Directory.Holder != "" && f.Network.ListenFree != Yes: // else data-dir has said that it is elsewhere
 		l.fail(check, "no response from "+b.Asked+": "+b.Refusal+", although process "+f.Directory.Holder+" uses the data directory",
 			"clients cannot reach the broker there, or it is still starting", "check its log and kafka-addr; use --brokers for another address")
@@ -113,6 +121,8 @@ func examineMembers(f *Facts, l *list) {
 		seen := fmt.Sprintf("broker %d tells clients to use %s", m.ID, m.Address)
 		const do = "set advertised-addr on that broker to a name and port under which its clients reach it; a port that is forwarded has to be the same on both sides"
 		switch {
+		case m.TimedOut:
+			l.fail(check, seen+", which accepts connections, but the request timed out", timeoutWhy, timeoutDo)
 		case m.Refusal != "":
 			l.fail(check, seen+", which cannot be reached from here: "+m.Refusal,
 				"clients here bootstrap, receive this address, and then time out", do)

@@ -7,6 +7,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -31,6 +32,7 @@ type endSource interface {
 	stable(ctx context.Context, topic string) map[int32]int64
 	// identify adds the id and the timeout of a transaction, if it can.
 	identify(ctx context.Context, b *logend.Blocker)
+	describer() topicDescriber
 	spansOf(ctx context.Context, topic string, from, until seek.Position) (map[int32]*span, error)
 	walk(ctx context.Context, topic string, walks map[int32]logend.Walk) (map[int32]logend.Walked, error)
 }
@@ -160,7 +162,9 @@ func (c *consumeRun) checkBlocked(ctx context.Context, spans map[topicPartition]
 		if wasUnexplained {
 			oldest.Timeout = 0
 		}
-		c.ends.identify(ctx, &oldest)
+		if _, listed := stables[oldest.Topic][oldest.Partition]; listed { // nothing can be learned about a deleted topic
+			c.ends.identify(ctx, &oldest)
+		}
 		switch { // a transaction that is just ending is unexplained too, so the earlier wait does not count
 		case oldest.Unexplained && wasUnexplained:
 			oldest.Timeout = c.named.Timeout
@@ -168,7 +172,11 @@ func (c *consumeRun) checkBlocked(ctx context.Context, spans map[topicPartition]
 			oldest.Timeout = oldest.Blocked.Round(time.Second) + c.app.timeout
 		}
 		c.named, c.namedAt = oldest, time.Now()
-		fmt.Fprintf(c.app.errorOutput, "waiting for %v: %v of up to %v\n", oldest, oldest.Blocked.Round(time.Second), oldest.Patience())
+		if waited := oldest.Blocked.Round(time.Second); waited <= oldest.Patience() {
+			fmt.Fprintf(c.app.errorOutput, "waiting for %v: %v of up to %v\n", oldest, waited, oldest.Patience())
+		} else if oldest.Err() == nil {
+			fmt.Fprintf(c.app.errorOutput, "waiting for %v: its timeout of %v has passed, so it should end in a few seconds\n", oldest, oldest.Patience())
+		}
 	}
 	if err := oldest.Err(); err != nil {
 		return true, &failure{exitRefused, err, "for the cause: ringlog txn list, or ringlog cluster status\nto print uncommitted records too: --isolation read_uncommitted"}
@@ -187,23 +195,39 @@ func (c *consumeRun) placeLast(ctx context.Context, topic string, spans map[int3
 		for partition, s := range spans {
 			whole[topicPartition{topic, partition}] = &span{end: s.logEnd, logEnd: s.logEnd, stableEnd: s.stableEnd}
 		}
-		for blocked := true; blocked; {
-			var err error
-			if blocked, err = c.checkBlocked(ctx, whole); err != nil {
-				return err
-			}
-			if blocked {
-				pacing.Sleep(ctx, logend.PollInterval)
-			}
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
+		if err := c.awaitTransactions(ctx, topic, whole); err != nil {
+			return err
 		}
 		for _, s := range spans {
 			s.stableEnd = s.logEnd
 		}
 	}
 	return c.app.countBack(ctx, c.ends.walk, topic, spans, from, until, func(s *span) int64 { return s.stableEnd })
+}
+
+// awaitTransactions waits until no open transaction holds up the spans of a topic, and fails if the topic is deleted.
+func (c *consumeRun) awaitTransactions(ctx context.Context, topic string, spans map[topicPartition]*span) error {
+	blocked, err := c.checkBlocked(ctx, spans)
+	if !blocked || err != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go func() {
+		if awaitDeletion(ctx, c.ends.describer(), topic, nil) {
+			stop(deletedFailure(topic))
+		}
+	}()
+	for blocked && err == nil {
+		pacing.Sleep(ctx, logend.PollInterval)
+		if err = ctx.Err(); err == nil {
+			blocked, err = c.checkBlocked(ctx, spans)
+		}
+	}
+	if deleted, is := errors.AsType[*failure](context.Cause(ctx)); is {
+		return deleted
+	}
+	return err
 }
 
 // kafkaEnds implements endSource.
@@ -216,6 +240,8 @@ func (k kafkaEnds) stable(ctx context.Context, topic string) map[int32]int64 {
 func (k kafkaEnds) identify(ctx context.Context, b *logend.Blocker) {
 	txnadmin.Identify(ctx, k.client, b)
 }
+
+func (k kafkaEnds) describer() topicDescriber { return describeOverKafka(k.client) }
 
 func (k kafkaEnds) walk(ctx context.Context, topic string, walks map[int32]logend.Walk) (map[int32]logend.Walked, error) {
 	return kafkaWalker(k.client, k.isolation)(ctx, topic, walks)

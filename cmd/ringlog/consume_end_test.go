@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"ringlog/internal/base/logend"
 )
 
@@ -72,6 +75,22 @@ func TestConsumeWaitsForAHealthyTransaction(t *testing.T) {
 				break
 			}
 		}
+	}
+}
+
+func TestProgressNeverExceedsItsLimit(t *testing.T) {
+	c := blockedRun(40*time.Second, func(b *logend.Blocker) { b.Timeout = 30 * time.Second })
+	var said strings.Builder
+	c.app.errorOutput = &said
+	if _, _ = c.checkBlocked(t.Context(), c.spans); strings.Contains(said.String(), "of up to") {
+		t.Error(said.String())
+	}
+}
+
+func TestErrorOfTheWholeClientNamesNoPartition(t *testing.T) {
+	err := new(poller).judge(t.Context(), kgo.NewErrFetch(kerr.SaslAuthenticationFailed), nil, false)
+	if !errors.Is(err, kerr.SaslAuthenticationFailed) || strings.Contains(err.Error(), "partition") {
+		t.Errorf("got %v", err)
 	}
 }
 

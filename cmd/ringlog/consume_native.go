@@ -121,6 +121,8 @@ func (n *nativeConsume) stable(ctx context.Context, topic string) map[int32]int6
 // identify does nothing, because the native protocol does not describe the transactions of others.
 func (n *nativeConsume) identify(context.Context, *logend.Blocker) {}
 
+func (n *nativeConsume) describer() topicDescriber { return describeNatively(n.cluster) }
+
 func (n *nativeConsume) walk(ctx context.Context, topic string, walks map[int32]logend.Walk) (map[int32]logend.Walked, error) {
 	var stable map[int32]int64
 	if n.isolation == readCommitted {

@@ -97,6 +97,11 @@ func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topic
 	for _, failed := range fetches.Errors() {
 		span := spans[topicPartition{failed.Topic, failed.Partition}]
 		err := fmt.Errorf("reading %s, partition %d: %w", failed.Topic, failed.Partition, failed.Err)
+		if failed.Topic == "" { // an error of the whole client, such as a rejected login
+			err = failed.Err
+		} else if failed.Partition < 0 {
+			err = fmt.Errorf("reading %s: %w", failed.Topic, failed.Err)
+		}
 		_, rejoins := errors.AsType[*kgo.ErrGroupSession](failed.Err)
 		switch {
 		case rejoins && (isUnreachable(failed.Err) || errors.Is(failed.Err, kerr.UnknownMemberID) || errors.Is(failed.Err, kerr.IllegalGeneration)):

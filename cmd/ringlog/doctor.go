@@ -111,6 +111,9 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 	e.facts = *gather.Facts(ctx, gather.Options{}) // touches no disk
 	e.publish(hostChecks...)
 	settings := "the flags, the environment and the defaults"
+	if flags.file != "" {
+		settings = "the flags, the environment, the file " + flags.file + " and the defaults"
+	}
 	if !flags.given() {
 		settings = "the environment and the defaults"
 		if e.node = app.findContainerNode(ctx); e.node != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -21,6 +22,7 @@ import (
 	"ringlog/admin/health"
 	"ringlog/internal/adminwire"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/base/httpguard"
 	"ringlog/internal/base/readysocket"
 	"ringlog/server"
 )
@@ -37,7 +39,7 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 	defer client.Close()
 	seed, answer, err := app.askSeeds(ctx, client)
 	if err != nil {
-		b.Refusal = rootCause(err).Error()
+		b.Refusal, b.TimedOut = rootCause(err).Error(), app.timedOutAtOpenPort(ctx, err, app.brokerList()...)
 		return ""
 	}
 	b.Controller = answer.ControllerID
@@ -155,6 +157,20 @@ func (app *application) askSeeds(ctx context.Context, client *kgo.Client) (*kgo.
 	return nil, nil, first
 }
 
+// timedOutAtOpenPort tells a slow broker from one that is down, to which a request may time out as well.
+func (app *application) timedOutAtOpenPort(ctx context.Context, err error, addresses ...string) bool {
+	if network, is := errors.AsType[net.Error](err); !is || !network.Timeout() {
+		return false
+	}
+	return slices.ContainsFunc(addresses, func(address string) bool {
+		socket, err := dialerFor(nil, app.timeout)(ctx, "tcp", address)
+		if err == nil {
+			_ = socket.Close() // nothing was written
+		}
+		return err == nil
+	})
+}
+
 // plainClient is a client that does not try again: what fails once is what clients see.
 func (app *application) plainClient(addresses ...string) (*kgo.Client, error) {
 	return app.newKafkaClient(kgo.SeedBrokers(addresses...), kgo.ClientID("ringlog-doctor"), kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
@@ -170,15 +186,15 @@ func (app *application) examineMember(ctx context.Context, id int32, address str
 		return m
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, app.timeout)
+	asking, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
 	// The seed, and not broker id: the client would connect to whatever the metadata say.
 	there := client.SeedBrokers()[0]
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.Topics = []kmsg.MetadataRequestTopic{} // none
-	answer, err := there.Request(ctx, metadata)
+	answer, err := there.Request(asking, metadata)
 	if err != nil {
-		m.Refusal = rootCause(err).Error()
+		m.Refusal, m.TimedOut = rootCause(err).Error(), app.timedOutAtOpenPort(ctx, err, address)
 		return m
 	}
 	for _, broker := range answer.(*kmsg.MetadataResponse).Brokers {
@@ -186,7 +202,7 @@ func (app *application) examineMember(ctx context.Context, id int32, address str
 			m.Told = net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
 		}
 	}
-	m.AnsweredAs = nodeID(ctx, there, id)
+	m.AnsweredAs = nodeID(asking, there, id)
 	return m
 }
 
@@ -251,13 +267,24 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 		} `json:"details"`
 	}
 	if err := json.NewDecoder(io.LimitReader(answer.Body, healthBytesMax)).Decode(&probe); err != nil || probe.Healthy == nil {
-		app.noteUnchecked(b, "health", subject, time.Since(began), "its response ("+answer.Status+") has no health of a broker")
+		cause := "its response (" + answer.Status + ") has no health of a broker"
+		if withholdsHealth(answer) {
+			cause = "it needs a valid login, and the right to describe the cluster: pass --command-config or -X"
+		}
+		app.noteUnchecked(b, "health", subject, time.Since(began), cause)
 		return
 	}
 	b.HealthAddress = fmt.Sprintf("%s/healthz", hostport.URL(address))
 	b.Health, b.Healthy = probe.Sentence, doctor.AnswerOf(*probe.Healthy)
 	b.DamagedRanges = probe.Details.DamagedRanges
 	addProblems(b, probe.Details.Problems)
+}
+
+// withholdsHealth reports whether a response without details comes from a secured admin port, which shows a probe
+// without a login only its status.
+func withholdsHealth(answer *http.Response) bool {
+	statuses := []int{http.StatusOK, http.StatusServiceUnavailable, http.StatusUnauthorized, http.StatusForbidden}
+	return answer.Header.Values(httpguard.ClusterHeader) != nil && slices.Contains(statuses, answer.StatusCode)
 }
 
 // examineContainerHealth is examineHealth through the ready socket, which needs no port, certificate or login.

@@ -356,6 +356,30 @@ func TestPollersDoNotWaitForATransaction(t *testing.T) {
 	}
 }
 
+func TestTrimSaysThatItCountsFromAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	s := newEndsSite(t, 1)
+	s.write(s.producer(), 1, 6)
+	s.begin("open")
+	output, said, _ := s.script.execute(t, nil, strings.Fields("topic trim orders --to -2 --dry-run")...)
+	requireAll(t, strings.Join(strings.Fields(said+output), " "), "-2 counts back from the open transaction at offset 6", "0 0 4")
+}
+
+func TestWaitForTheLastRecordsEndsWithTheTopic(t *testing.T) {
+	t.Parallel()
+	s := newEndsSite(t, 1)
+	s.begin("open")
+	const line = "consume orders --from -3 --until end"
+	overKafka := s.startUntil(line, "waiting for")
+	natively := s.startUntil(line+" --protocol native --native-addr "+s.NativeAddrs()[0], "waiting for")
+	s.do("topic delete orders --yes")
+	for _, output := range []func() (string, error){overKafka, natively} {
+		if _, err := output(); err == nil || !strings.Contains(err.Error(), "was deleted") || strings.Contains(err.Error(), "recovery") {
+			t.Errorf("got %v, want the deletion", err)
+		}
+	}
+}
+
 func TestUntilWaitsForItsTime(t *testing.T) {
 	t.Parallel()
 	s := newEndsSite(t, 1)

@@ -42,7 +42,8 @@ func (l *logins) disagree(err error) bool {
 // explain names the brokers if they disagree.
 func (l *logins) explain(f *failure) *failure {
 	if l.disagree(f) {
-		f.hint = fmt.Sprintf("%s rejected the login that %s accepted: every broker needs the same sasl.enabled.mechanisms and JAAS users",
+		f.hint = fmt.Sprintf("%s rejected the login that %s accepted earlier: the password may have been changed, or the user deleted\n"+
+			"otherwise, every broker needs the same sasl.enabled.mechanisms and JAAS users",
 			*l.rejected.Load(), *l.accepted.Load())
 	}
 	return f

@@ -41,7 +41,8 @@ func newTopicTrim(app *application) *cobra.Command {
 		Use:     "trim TOPIC",
 		Aliases: []string{"trim-prefix"},
 		Short:   "Delete the records before an offset or a time",
-		Long:    "Delete the records before a position. Asks for confirmation on a terminal.\n\n" + positionHelp,
+		Long: "Delete the records before a position. Asks for confirmation on a terminal.\n\n" +
+			"With -N, it keeps an open transaction and all that follows it, and N committed\nrecords before it, because the transaction may abort.\n\n" + positionHelp,
 		Example: `  ringlog topic trim orders --to 7d --dry-run
   ringlog topic trim orders --to 1500 --partition 0
   ringlog topic trim orders --to end --yes`,
@@ -98,6 +99,10 @@ func (app *application) trim(ctx context.Context, client *kgo.Client, admin *kad
 		if to.Kind == seek.Offset && s.end > s.logEnd {
 			return &failure{exitNotFound, fmt.Errorf("partition %d of topic %q ends at offset %d, before %d", partition, topic, s.logEnd, s.end),
 				"nothing was deleted; to delete all records: --to end"}
+		}
+		if to.Kind == seek.Last && s.stableEnd < s.logEnd {
+			fmt.Fprintf(app.errorOutput, "note: in partition %d, -%d counts back from the open transaction at offset %d, because it may abort; all later records are kept too\n",
+				partition, to.Number, s.stableEnd)
 		}
 		report.Partitions = append(report.Partitions, trimmedPartition{partition, s.next, max(s.next, s.end)})
 		records += max(s.end-s.next, 0)

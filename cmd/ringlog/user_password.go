@@ -27,6 +27,8 @@ type passwordReport struct {
 	Created           bool `json:"created"`
 	ConnectionsClosed bool `json:"connections_closed"`
 	RevokedTokens     int  `json:"revoked_tokens"`
+	// note says that connections of an earlier password remain, as intended.
+	note string
 	// Warning says why connections of the old password may remain.
 	Warning string `json:"warning,omitempty"`
 }
@@ -132,6 +134,11 @@ func setPassword(ctx context.Context, client *kgo.Client, user, password string,
 		report.Warning = "this broker keeps the connections of the old password" + remedy
 	case result.EndedLogins && result.OlderNodes:
 		report.Warning = "the upgrade is not finalized, and nodes of release 0.9.0 or older keep the connections of the old password" + remedy
+	case plannedRotation && existed:
+		report.note = "Connections that logged in with an earlier password stay open."
+	case existed && !result.EndedLogins && !result.MissedCredential:
+		report.note = "The password is unchanged, so all connections stay open, including those of a password that a planned rotation replaced.\n" +
+			"To close them, set a different password without --planned-rotation."
 	}
 	if understood && !result.MissedCredential {
 		return report, nil
@@ -150,6 +157,9 @@ func (app *application) printPasswordChange(r passwordReport) {
 	}
 	if r.ConnectionsClosed {
 		fmt.Fprintln(app.output, "Connections that logged in with the old password are being closed.")
+	}
+	if r.note != "" {
+		fmt.Fprintln(app.output, r.note)
 	}
 	if r.RevokedTokens > 0 {
 		fmt.Fprintf(app.output, "Revoked %s.\n", count(r.RevokedTokens, "delegation token"))

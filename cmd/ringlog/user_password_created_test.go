@@ -14,6 +14,8 @@ func TestUserCreateSaysWhetherTheUserIsNew(t *testing.T) {
 		{"shop", `Created the new user "shop"`},
 		{"shop", `password of the existing user "shop"`},
 		{"shop --mechanism SCRAM-SHA-512", `password of the existing user "shop"`},
+		{"shop", "The password is unchanged, so all connections stay open"},
+		{"shop --planned-rotation", "an earlier password stay open"},
 		{"shopp --planned-rotation", `Created the new user "shopp"`},
 		{"till --json", `"created":true`},
 		{"till --json", `"created":false`},
