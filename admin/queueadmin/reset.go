@@ -6,38 +6,44 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/group/offsetreset"
 	"ringlog/group/queuetag"
 	"ringlog/internal/base/reqtimeout"
 )
 
+// Move is the reset of one partition to the offset To. Earliest and Latest are the ends of its log.
+type Move struct {
+	Topic                string
+	Partition            int32
+	Earliest, To, Latest int64
+}
+
 // WarnOfReset says how many unfinished jobs a reset of q would skip, and how many dead jobs it would take off the list.
-func WarnOfReset(ctx context.Context, client *kgo.Client, q *Queue, rows []offsetreset.Row) (warnings []string) {
+func WarnOfReset(ctx context.Context, client *kgo.Client, q *Queue, moves []Move) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, reqtimeout.Of(client))
 	defer cancel()
 	type place struct {
 		topic     string
 		partition int32
 	}
-	moves := map[place]offsetreset.Row{}
-	for _, row := range rows {
-		moves[place{row.Topic, row.Partition}] = row
+	byPlace := map[place]Move{}
+	for _, move := range moves {
+		byPlace[place{move.Topic, move.Partition}] = move
 	}
 	exported := map[string]queuetag.Exported{}
 	var skipped, dropped int64
 	skippedExact, droppedExact := true, true
 	for _, p := range q.Partitions {
-		row, moved := moves[place{p.Topic, p.Partition}]
+		move, moved := byPlace[place{p.Topic, p.Partition}]
 		if unfinished, dead := p.jobs(); !moved || unfinished+dead == 0 {
 			continue
 		}
 		if exported[p.Topic] == nil {
 			exported[p.Topic] = exportProgress(ctx, client, q.Group, p.Topic)
 		}
-		unfinished, _, exact := TrimmedRange{row.Earliest, row.To}.count(p, exported[p.Topic])
+		unfinished, _, exact := TrimmedRange{move.Earliest, move.To}.count(p, exported[p.Topic])
 		skipped += unfinished
 		skippedExact = skippedExact && exact
-		_, dead, exact := TrimmedRange{row.To, max(row.To, row.Latest)}.count(p, exported[p.Topic])
+		_, dead, exact := TrimmedRange{move.To, max(move.To, move.Latest)}.count(p, exported[p.Topic])
 		dropped += dead
 		droppedExact = droppedExact && exact
 	}

@@ -72,7 +72,11 @@ func (app *application) resetQueue(ctx context.Context, client *kgo.Client, admi
 	request.Walk = kafkaWalker(client, readCommitted)
 	plan, err := offsetreset.New(ctx, kafkaLogs{admin}, queue, request)
 	if err == nil {
-		for _, warning := range queueadmin.WarnOfReset(ctx, client, backlog, plan.Rows) {
+		var moves []queueadmin.Move
+		for _, row := range plan.Rows {
+			moves = append(moves, queueadmin.Move{Topic: row.Topic, Partition: row.Partition, Earliest: row.Earliest, To: row.To, Latest: row.Latest})
+		}
+		for _, warning := range queueadmin.WarnOfReset(ctx, client, backlog, moves) {
 			fmt.Fprintln(app.errorOutput, "warning:", warning)
 		}
 	}
