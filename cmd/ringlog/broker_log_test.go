@@ -76,7 +76,7 @@ func serveInto(t *testing.T, stderr namedPipe, flags ...string) *exec.Cmd {
 		t.Fatal(err)
 	}
 	defer output.Close()
-	command := exec.CommandContext(ctx, binary, ringlogtest.Override([]string{"serve", "--data-dir", t.TempDir(), "--admin-addr", "off", "--journal-bytes", "1MiB"}, flags...)...)
+	command := exec.CommandContext(ctx, binary, append([]string{"serve", "--data-dir", t.TempDir(), "--admin-addr", "off", "--journal-bytes", "1MiB"}, flags...)...)
 	command.Stderr = output
 	if err := command.Start(); err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ import (
 
 // launchDev runs `cluster dev --json` and returns its nodes and a function that interrupts it.
 func launchDev(t *testing.T, flags ...string) (devcluster.Cluster, func()) {
-	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), ringlogtest.Override([]string{"cluster", "dev", "--json", "--memory", "768MiB", "-s", "ringlog.journal.bytes=4MiB"}, flags...)...)
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), append([]string{"cluster", "dev", "--json", "--memory", "768MiB", "-s", "ringlog.journal.bytes=4MiB"}, flags...)...)
 	command.Env = append(os.Environ(), "KAFKA_BROKER_ID=1") // must not reach the nodes
 	command.Stderr = t.Output()
 	output, err := command.StdoutPipe()

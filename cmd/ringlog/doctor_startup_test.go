@@ -23,7 +23,7 @@ func TestDoctorRejectsWhatServeRejects(t *testing.T) {
 	const sasl = "--set listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: strings.Fields(sasl)})
 	settings := func(flags string) []string {
-		return ringlogtest.Override([]string{"--data-dir", broker.DataDirectory, "--memory", "64MiB", "--journal-bytes", "4MiB"}, strings.Fields(flags)...)
+		return strings.Fields("--data-dir " + broker.DataDirectory + " --memory 64MiB --journal-bytes 4MiB " + flags)
 	}
 	faults := func(flags string) string {
 		report, _ := examined(t, settings(flags)...)

@@ -146,17 +146,25 @@ var (
 	// overridableFlags follow the convention that the last value wins, so that a wrapper script can give them a default.
 	// They say where a command connects, how long it waits and how it reports, and not what it does.
 	overridableFlags = []string{"brokers", "admin", "timeout", "wait", "json", "format", "log-level"}
-	// collectingFunctions are the flags of type func that use every value.
-	collectingFunctions = []string{"set", "nic"}
+	// commandsOfSettings take layers of settings, of which the later wins, as with --set. A unit or an image has the
+	// defaults, and its user appends to them.
+	commandsOfSettings = []string{"serve", "doctor", "cluster dev", "plan", "perf"}
 )
+
+// takesLastValue reports whether a later value of the flag may replace an earlier one. A second configuration file may
+// not, because it looks like a further layer, but would drop every setting of the first.
+func takesLastValue(command *cobra.Command, flag *pflag.Flag) bool {
+	isOfSettings := slices.ContainsFunc(commandsOfSettings, func(name string) bool {
+		return strings.HasPrefix(subcommandPath(command)+" ", name+" ")
+	})
+	return slices.Contains(overridableFlags, flag.Name) || isOfSettings && flag.Name != "config"
+}
 
 // rejectRepeats keeps a second value of a flag from silently replacing the first.
 func rejectRepeats(root *cobra.Command) {
 	everyCommand(root, func(command *cobra.Command) {
 		command.Flags().VisitAll(func(flag *pflag.Flag) {
-			_, isList := flag.Value.(pflag.SliceValue)
-			collects := flag.Value.Type() == "func" && slices.Contains(collectingFunctions, flag.Name)
-			if !isList && !collects && !slices.Contains(overridableFlags, flag.Name) {
+			if _, isList := flag.Value.(pflag.SliceValue); !isList && !takesLastValue(command, flag) {
 				flag.Value = &singleFlag{Value: flag.Value, name: flag.Name}
 			}
 		})

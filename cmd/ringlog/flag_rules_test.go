@@ -78,8 +78,8 @@ func TestNoFlagIsReplacedByARepeat(t *testing.T) {
 	documented(func(command *cobra.Command) {
 		command.Flags().VisitAll(func(flag *pflag.Flag) {
 			name, kind := subcommandPath(command), flag.Value.Type()
-			isList := strings.HasSuffix(kind, "Slice") || strings.HasSuffix(kind, "Array") || strings.Contains(flag.Usage, "(repeatable)") || kind == "func" && flag.Name == "nic"
-			if isList || slices.Contains(overridableFlags, flag.Name) {
+			isList := strings.HasSuffix(kind, "Slice") || strings.HasSuffix(kind, "Array") || strings.Contains(flag.Usage, "(repeatable)")
+			if isList || takesLastValue(command, flag) {
 				return
 			}
 			for _, values := range samples {
@@ -104,6 +104,7 @@ func TestHarmlessRepeatsAreAccepted(t *testing.T) {
 	for name, flags := range map[string]string{
 		"topic list":   "--brokers a:1 -b b:1 --timeout 1s --timeout 2s --json --json=false",
 		"produce":      "--linger 60s --linger 1m",
+		"serve":        "--admin-addr off --memory 1GiB --admin-addr 127.0.0.1:0",
 		"perf run":     "--set partitions=1 --set groups=2",
 		"topic create": "--config a=1 --config b=2",
 	} {
@@ -114,8 +115,8 @@ func TestHarmlessRepeatsAreAccepted(t *testing.T) {
 }
 
 func TestRepeatedFlagIsNotQuoted(t *testing.T) {
-	_, complaint, code := script{}.execute(t, nil, "serve", "--bootstrap-user", "a:secret", "--bootstrap-user", "b:secret", "--no-such-flag")
-	if code != exitUsage || !strings.Contains(complaint, "--bootstrap-user takes one value") || strings.Contains(complaint, "secret") {
+	_, complaint, code := script{}.execute(t, nil, "produce", "t", "--key", "a-secret", "--key", "b-secret", "--no-such-flag")
+	if code != exitUsage || !strings.Contains(complaint, "--key takes one value") || strings.Contains(complaint, "secret") {
 		t.Errorf("exit code %d: %s", code, complaint)
 	}
 }
@@ -133,6 +134,7 @@ func TestFlagsWithoutEffectAreRejected(t *testing.T) {
 		"consume t --filter a --filter b":                            "one value",
 		"dump --verify --from 5":                                     "--verify cannot be used with --from",
 		"serve -c secure.toml --config base.toml":                    "--config takes one value",
+		"doctor -c secure.toml -c base.toml":                         "--config takes one value",
 		"topic trim t --to 7d --to 0s":                               "--to takes one value",
 		"dump --records":                                             "--records needs an argument",
 		"dump t --include-aborted":                                   "--include-aborted needs --records",

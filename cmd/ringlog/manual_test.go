@@ -114,7 +114,8 @@ standard error. Tables fit the terminal or COLUMNS; in a pipe each row is one li
 consume, group and lag commands work with any Kafka-compatible broker.
 
 A flag that takes one value cannot be repeated with another. Only --brokers, --admin, --timeout, --wait, --json,
---format and --log-level take their last value, so that a wrapper script can give them a default.
+--format and --log-level take their last value, so that a wrapper script can give them a default. So do the flags of
+serve, doctor, cluster dev, plan and perf, except --config.
 
 | Exit code | Meaning |
 |---|---|

@@ -80,7 +80,7 @@ func TestPerfMeasuresAProducerBesideOthers(t *testing.T) {
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	beside := func(arguments ...string) (output, complaint string, code exitCode) {
 		t.Helper()
-		return s.execute(t, strings.NewReader(""), ringlogtest.Override([]string{"perf", "beside", "--rate", "2000", "--record-bytes", "100", "--batch-bytes", "200",
+		return s.execute(t, strings.NewReader(""), append([]string{"perf", "beside", "--rate", "2000", "--record-bytes", "100", "--batch-bytes", "200",
 			"--connections", "2", "--duration", "200ms", "--settle", "100ms", "--server-pid", fmt.Sprint(broker.PID())}, arguments...)...)
 	}
 	output, complaint, code := beside("--json", "--idle", "20", "--tails", "1", "--scans", "1", "--stuck", "2", "--history-bytes", "100000")

@@ -28,7 +28,7 @@ import (
 // returns its exit code and what it said.
 func serveOnce(t *testing.T, arguments ...string) (code int, complaint string) {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), ringlogtest.Override([]string{"serve", "--memory", "256MiB"}, arguments...)...)
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), append([]string{"serve", "--memory", "256MiB"}, arguments...)...)
 	output, err := command.CombinedOutput()
 	if err == nil {
 		t.Fatalf("it ended well:\n%s", output)

@@ -104,7 +104,7 @@ func TestKerberosInClusterWithStoppedNode(t *testing.T) {
 	}))
 	t.Cleanup(cluster.Kill)
 	for i, node := range cluster.Nodes {
-		node.Argv = ringlogtest.Override(node.Argv, "--kafka-addr", fmt.Sprintf("PLAINTEXT://%s,SASL_PLAINTEXT://localhost:%d", node.Kafka, ports[i]))
+		node.Argv = append(node.Argv, "--kafka-addr", fmt.Sprintf("PLAINTEXT://%s,SASL_PLAINTEXT://localhost:%d", node.Kafka, ports[i]))
 	}
 	check(t, cluster.Start(t.Context()))
 	check(t, cluster.AwaitInSync(t.Context()))

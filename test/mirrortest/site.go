@@ -17,7 +17,6 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/broker/mirror"
-	"ringlog/test/kit/ringlogtest"
 )
 
 // Name is that of the mirror in every test.
@@ -97,7 +96,10 @@ func (s *Site) rejects(text, verb string, flags ...string) {
 // Copy creates the mirror for all topics and groups of source.
 func (s *Site) Copy(source *Site, flags ...string) {
 	s.Helper()
-	flags = ringlogtest.Override([]string{"--source", source.Brokers, "--interval", "200ms"}, flags...)
+	if !slices.Contains(flags, "--interval") {
+		flags = append([]string{"--interval", "200ms"}, flags...)
+	}
+	flags = append([]string{"--source", source.Brokers}, flags...)
 	for _, selection := range []string{"--topics", "--groups"} {
 		if !slices.Contains(flags, selection) {
 			flags = append(flags, selection, ".*")

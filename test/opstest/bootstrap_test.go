@@ -15,7 +15,6 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/cluster/peer"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -70,7 +69,7 @@ func TestLoadBalancerFoundsNoCluster(t *testing.T) {
 			s := newSite(t)
 			flags := []string{"--peers", peers(s, t)}
 			for _, n := range s.Nodes {
-				n.Argv = ringlogtest.Override(n.Argv, flags...)
+				n.Argv = append(n.Argv, flags...)
 				must(t, n.Launch())
 			}
 			for _, n := range s.Nodes {
@@ -98,7 +97,7 @@ func TestFoundersBehindOneAdvertisedServiceStop(t *testing.T) {
 		return s.Nodes[caller-1].Peer
 	})
 	for _, n := range s.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, "--peers", service, "--peer-advertise", service)
+		n.Argv = append(n.Argv, "--peers", service, "--peer-advertise", service)
 	}
 	must(t, s.Start(t.Context()))
 	ready.Store(true)
@@ -133,10 +132,10 @@ func TestPeersBehindProxiesFoundAndALoadBalancerJoins(t *testing.T) {
 		proxies = append(proxies, balance(t, func(int32) string { return n.Peer }))
 	}
 	for _, n := range s.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, "--peers", strings.Join(proxies, ",")) // none is an advertised address
+		n.Argv = append(n.Argv, "--peers", strings.Join(proxies, ",")) // none is an advertised address
 	}
 	must(t, s.Start(t.Context()))
-	s.spare.Argv = ringlogtest.Override(s.spare.Argv, "--peers", s.roundRobin(t))
+	s.spare.Argv = append(s.spare.Argv, "--peers", s.roundRobin(t))
 	must(t, s.spare.Start(t.Context()))
 	s.run("topic create orders --replication-factor 4", "")
 }
@@ -178,7 +177,7 @@ func TestBootstrapServersNameOnlyTheFirstNode(t *testing.T) {
 		first.Kill()
 		must(t, os.RemoveAll(first.DataDir))
 		target.Store(step.proxied)
-		first.Argv = ringlogtest.Override(first.Argv, "--peer-advertise", step.advertise)
+		first.Argv = append(first.Argv, "--peer-advertise", step.advertise)
 		must(t, first.Start(t.Context()))
 		s.only(first).run("topic list", "orders")
 		must(t, s.AwaitInSync(t.Context()))

@@ -14,7 +14,6 @@ import (
 
 	"ringlog/admin/clusterstatus"
 	"ringlog/admin/drill/devcluster"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -155,7 +154,7 @@ func TestRecoveryFromABrokerWithNewerMetadata(t *testing.T) {
 	s.recover(stale, "--join")
 	s.recover(s.Nodes[1], "--join")
 	for _, n := range s.Controllers {
-		n.Argv = ringlogtest.Override(n.Argv, peersOf(append(slices.Clone(s.Controllers), survivor)...)...)
+		n.Argv = slices.Concat(n.Argv, peersOf(append(slices.Clone(s.Controllers), survivor)...))
 	}
 	must(t, survivor.Start(t.Context()))
 	must(t, s.Start(t.Context()))
@@ -172,7 +171,7 @@ func TestMoveToDedicatedControllers(t *testing.T) {
 	var final [][]string
 	for _, n := range slices.Concat(s.Nodes, s.Controllers) {
 		final = append(final, n.Argv)
-		n.Argv = ringlogtest.Override(n.Argv, peersOf(s.Nodes...)...)
+		n.Argv = slices.Concat(n.Argv, peersOf(s.Nodes...))
 	}
 	for _, n := range s.Nodes {
 		n.Argv = append(n.Argv, "--set", "process.roles=broker,controller")

@@ -55,7 +55,7 @@ func newCluster(t testing.TB, o devcluster.Options) *devcluster.Cluster {
 func newSite(t testing.TB, settings ...string) *site {
 	all := newCluster(t, devcluster.Options{Nodes: 4, Settings: append(settings, "offsets.topic.num.partitions=2")})
 	for _, n := range all.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, "--peers", all.Nodes[0].Peer+","+all.Nodes[1].Peer+","+all.Nodes[2].Peer)
+		n.Argv = append(n.Argv, "--peers", all.Nodes[0].Peer+","+all.Nodes[1].Peer+","+all.Nodes[2].Peer)
 	}
 	return &site{&devcluster.Cluster{Nodes: all.Nodes[:3]}, t, all.Nodes[3]}
 }

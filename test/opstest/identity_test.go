@@ -5,11 +5,11 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
 	"ringlog/admin/drill/devcluster"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -50,7 +50,7 @@ func (s *site) only(n *devcluster.Node) *site {
 func (s *site) refuses(n *devcluster.Node, want string, flags ...string) {
 	s.t.Helper()
 	usual := n.Argv
-	n.Argv = ringlogtest.Override(usual, flags...)
+	n.Argv = slices.Concat(usual, flags)
 	if err := n.Start(s.t.Context()); err == nil || n.Running() || !strings.Contains(err.Error(), want) {
 		s.t.Fatalf("node %d with %v: %v, want an exit with %q", n.ID, flags, err, want)
 	}
@@ -119,7 +119,7 @@ func TestOneNodeMoves(t *testing.T) {
 	must(t, n.Stop())
 	left := newSite(t).Nodes[0]
 	must(t, exec.Command("cp", "-a", n.DataDir, left.DataDir).Run())
-	n.Argv = ringlogtest.Override(n.Argv, "--native-addr", "off", "--peer-addr", n.Native) // peers still has the old address, and never had the spare's
+	n.Argv = append(n.Argv, "--native-addr", "off", "--peer-addr", n.Native) // peers still has the old address, and never had the spare's
 	must(t, n.Start(t.Context()))
 	s.eventually("cluster status", "is healthy")
 

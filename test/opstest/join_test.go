@@ -11,14 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
 func TestMisconfiguredNodeChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	serve := func(flags ...string) []string { return ringlogtest.Override(s.spare.Argv, flags...) }
+	serve := func(flags ...string) []string { return slices.Concat(s.spare.Argv, flags) }
 	s.fails(serve("--node-id", "2"), "duplicate node id")
 	s.fails(serve("--node-id", "2", "--peers", s.Nodes[0].Peer), "duplicate node id")
 	s.fails(serve("--cluster-id", "other"), "cluster id other")
@@ -79,7 +78,7 @@ func TestAllPeerAddressesChange(t *testing.T) {
 	s.Kill()
 	peers := []string{s.Nodes[0].Native, s.Nodes[1].Native, s.Nodes[2].Native}
 	for _, n := range s.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, "--native-addr", "off", "--peer-addr", n.Native, "--peers", strings.Join(peers, ","))
+		n.Argv = append(n.Argv, "--native-addr", "off", "--peer-addr", n.Native, "--peers", strings.Join(peers, ","))
 	}
 	must(t, s.Start(t.Context()))
 	s.eventually("cluster status", "is healthy")

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"ringlog/admin/drill/devcluster"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -114,7 +113,7 @@ func startFounderAndMember(t *testing.T) (s *site, founder, n *devcluster.Node) 
 	founder, n = s.Nodes[0], s.Nodes[1]
 	setDisks(n, n.DataDir, n.DataDir+"b")
 	for _, each := range s.Nodes {
-		each.Argv = ringlogtest.Override(each.Argv, "--peers", founder.Peer)
+		each.Argv = append(each.Argv, "--peers", founder.Peer)
 		requireLogin(each)
 	}
 	founder.Argv = argvWith(founder, "cluster-id=former")

@@ -272,7 +272,7 @@ func TestIntactLearnerOutranksResetVoters(t *testing.T) {
 			s.Kill()
 			s.recover(learner)
 			for _, n := range voters {
-				if n.Argv = ringlogtest.Override(n.Argv, "--peers", learner.Peer+","+n.Peer); late {
+				if n.Argv = append(n.Argv, "--peers", learner.Peer+","+n.Peer); late {
 					s.recover(n, "--join")
 				}
 			}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"ringlog/admin/drill/devcluster"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -61,7 +60,7 @@ func TestBrokersWithoutTheirMountsRetireNoLastCopy(t *testing.T) {
 	}
 	for _, n := range s.Controllers {
 		s.recover(n, "--join")
-		n.Argv = ringlogtest.Override(n.Argv, "--peers", strings.Join(peers, ","))
+		n.Argv = append(n.Argv, "--peers", strings.Join(peers, ","))
 	}
 	must(t, first.Start(t.Context()))
 	for _, n := range s.Controllers {

@@ -11,7 +11,6 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/rebalance"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -86,7 +85,7 @@ func TestRunbookUpgradeReleasedDirectory(t *testing.T) {
 	s.run("consume orders -p 0 --until end --json", records)
 	s.run("consume table --until end", "kept\nnew\n")
 	s.run("group describe billing --json", `"committed": 2`)
-	s.fails(ringlogtest.Override(first.Argv, "--peers=", "--peer-addr="), "belongs to a cluster")
+	s.fails(append(first.Argv, "--peers=", "--peer-addr="), "belongs to a cluster")
 }
 
 func TestReassignmentResumesAndCancels(t *testing.T) {

@@ -197,7 +197,7 @@ func TestRecoverFromALearner(t *testing.T) {
 	s.recover(s.spare)
 	s.Cluster = all
 	for _, n := range s.Nodes { // with only the three lost nodes listed, they would found a new cluster
-		n.Argv = ringlogtest.Override(n.Argv, "--peers", fmt.Sprintf("%s,%s,%s,%s", s.Nodes[0].Peer, s.Nodes[1].Peer, s.Nodes[2].Peer, s.spare.Peer))
+		n.Argv = append(n.Argv, "--peers", fmt.Sprintf("%s,%s,%s,%s", s.Nodes[0].Peer, s.Nodes[1].Peer, s.Nodes[2].Peer, s.spare.Peer))
 	}
 	must(t, s.Start(t.Context()))
 	must(t, s.AwaitInSync(t.Context()))

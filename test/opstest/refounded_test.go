@@ -10,7 +10,6 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/raftctl"
-	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -50,7 +49,7 @@ func TestClusterThatWipedControllersFoundAgainIsNotHealthy(t *testing.T) {
 		peers = append(peers, n.Peer)
 	}
 	for _, n := range s.Controllers {
-		n.Argv = ringlogtest.Override(n.Argv, "--peers", strings.Join(peers, ","))
+		n.Argv = append(n.Argv, "--peers", strings.Join(peers, ","))
 	}
 	must(t, s.Start(t.Context()))
 	s.expect(s.written)

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
-	"ringlog/test/kit/ringlogtest"
 )
 
 // crashAlone leaves a record that only the disk of the stopped victim has.
@@ -166,7 +165,7 @@ func (in *incident) wrongPeers() {
 	in.resolve("startup-waiting", "gone for good", chores{"correct the peers": func() {
 		in.Kill()
 		for _, n := range in.Nodes {
-			n.Argv = ringlogtest.Override(n.Argv, peersOf(in.Nodes...)...)
+			n.Argv = append(n.Argv, peersOf(in.Nodes...)...)
 		}
 		must(in.t, in.Start(in.t.Context()))
 	}})

@@ -147,12 +147,12 @@ func (b *block) serve(nodes ...*devcluster.Node) *block {
 			n.Argv[at+1] = fmt.Sprint(n.ID)
 		}
 		if n.Kafka != "" {
-			n.Argv = ringlogtest.Override(n.Argv, "--kafka-addr", n.Kafka)
+			n.Argv = append(n.Argv, "--kafka-addr", n.Kafka)
 		}
 		if slices.Contains(n.Argv, "process.roles=broker") { // by default it takes the controllers' port
-			n.Argv = ringlogtest.Override(n.Argv, "--peer-addr", n.Peer)
+			n.Argv = append(n.Argv, "--peer-addr", n.Peer)
 		}
-		n.Argv = ringlogtest.Override(argvWith(n, "memory=256MiB", "ringlog.journal.bytes=4MiB", "ringlog.disk.free.min.bytes=0"), "--admin-addr", n.Admin)
+		n.Argv = append(argvWith(n, "memory=256MiB", "ringlog.journal.bytes=4MiB", "ringlog.disk.free.min.bytes=0"), "--admin-addr", n.Admin)
 		must(b.site.t, n.Launch())
 	}
 	return b

@@ -23,7 +23,7 @@ func TestRunbookFoundGrowAndShrink(t *testing.T) {
 	s := &site{Cluster: &devcluster.Cluster{Nodes: all.Nodes[:3]}, t: t}
 	first, fourth, fifth := all.Nodes[0], all.Nodes[3], all.Nodes[4]
 	for _, n := range all.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, peersOf(s.Nodes...)...)
+		n.Argv = append(n.Argv, peersOf(s.Nodes...)...)
 	}
 	must(t, s.Start(t.Context()))
 	s.run("topic create orders -p 4", "")

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"ringlog/test/kit/ringlogtest"
 )
 
 // forwardExcept returns an address that leads to a peer port, except for the node whose id is in excluded.
@@ -54,7 +52,7 @@ func TestRolloutWaitsUntilEveryVoterReachesTheNewAddress(t *testing.T) {
 	var excluded atomic.Int32
 	excluded.Store(int32(stale.ID))
 	must(t, moved.Stop())
-	moved.Argv = ringlogtest.Override(moved.Argv, "--peer-addr", s.spare.Peer, "--peer-advertise", forwardExcept(t, s.spare.Peer, &excluded))
+	moved.Argv = append(moved.Argv, "--peer-addr", s.spare.Peer, "--peer-advertise", forwardExcept(t, s.spare.Peer, &excluded))
 	must(t, moved.Start(t.Context()))
 	reason := fmt.Sprintf("node %d has no connection to node %d", stale.ID, moved.ID)
 	awaitProbe(t, moved, "/insyncz", 503, reason)

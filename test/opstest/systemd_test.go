@@ -41,7 +41,7 @@ func unitRestarts(t *testing.T, state *os.ProcessState) bool {
 func TestUnitRestartsCrashesButNotBadConfiguration(t *testing.T) {
 	t.Parallel()
 	serve := func(flags ...string) *exec.Cmd {
-		command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), ringlogtest.Override(strings.Fields("serve --kafka-addr 127.0.0.1:0 --admin-addr off --memory 64MiB --journal-bytes 1MiB"), flags...)...)
+		command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), append(strings.Fields("serve --kafka-addr 127.0.0.1:0 --admin-addr off --memory 64MiB --journal-bytes 1MiB"), flags...)...)
 		command.Dir, command.Env = t.TempDir(), []string{}
 		return command
 	}

@@ -106,7 +106,7 @@ func (f clusterFixture) layOut(t *testing.T, release string) storedCluster {
 	must(t, err)
 	t.Cleanup(cluster.Kill)
 	for _, n := range cluster.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+f.sasl(n.ID))
+		n.Argv = append(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+f.sasl(n.ID))
 	}
 	return f.attach(t, release, cluster, options.Dir)
 }

@@ -50,7 +50,7 @@ func layOutPending(t *testing.T, ports clusterFixture) pendingCluster {
 	t.Cleanup(cluster.Kill)
 	sasl := func(id int32) string { return ports.address(4*devcluster.NodesMax + int(id)) }
 	for _, n := range cluster.Nodes {
-		n.Argv = ringlogtest.Override(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+sasl(n.ID), "--peers", founders(cluster))
+		n.Argv = append(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+sasl(n.ID), "--peers", founders(cluster))
 	}
 	return pendingCluster{cluster, operate(t, binary, cluster.Nodes[0]), dir, sasl(1)}
 }

@@ -171,7 +171,7 @@ func layOut(t *testing.T, binaries ...string) *devcluster.Cluster {
 	must(t, err)
 	t.Cleanup(cluster.Kill)
 	for i, node := range cluster.Nodes {
-		node.Argv = ringlogtest.Override(node.Argv, "--peers", founders(cluster))
+		node.Argv = append(node.Argv, "--peers", founders(cluster))
 		node.Argv[0] = binaries[i]
 	}
 	return cluster
@@ -237,7 +237,7 @@ func testFinalization(t *testing.T, u upgrade) {
 	}
 	u.expectRefusedDirectory(t, voter.Argv[1:], voter.DataDir)
 	for _, id := range []string{"3", "5"} { // to replace a member, and to join
-		u.expectRefusedJoin(t, ringlogtest.Override(append([]string{old}, voter.Argv[1:]...), "--node-id", id, "--data-dir", t.TempDir()))
+		u.expectRefusedJoin(t, slices.Concat([]string{old}, voter.Argv[1:], []string{"--node-id", id, "--data-dir", t.TempDir()}))
 	}
 	must(t, cluster.Start(t.Context())) // a replaced node would exit
 	if status := o.expectLevel(levelMax, false); len(status.Brokers) != 4 {
@@ -304,7 +304,7 @@ func TestNewNodesBesideAnOldFounderRollBack(t *testing.T) { forEachUpgrade(t, te
 func testOldFounder(t *testing.T, u upgrade) {
 	cluster := layOut(t, u.old, u.current, u.current, u.current)
 	founder, joiner := cluster.Nodes[1], cluster.Nodes[3]
-	joiner.Argv = ringlogtest.Override(joiner.Argv, "--data-dir", twoDisks(joiner.DataDir))
+	joiner.Argv = append(joiner.Argv, "--data-dir", twoDisks(joiner.DataDir))
 	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
 	must(t, joiner.Start(t.Context()))
 	o := operate(t, u.current, cluster.Nodes[0])

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,6 @@ import (
 	"ringlog/admin/drill"
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/netns"
-	"ringlog/test/kit/ringlogtest"
 )
 
 // archiveTopic is tiered, and keeps a second of records locally.
@@ -30,7 +30,7 @@ const archiveTopic = "archive"
 func expectRefusal(ctx context.Context, node *devcluster.Node, want string, flags ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, devcluster.Timeout)
 	defer cancel()
-	argv := ringlogtest.Override(node.Argv, flags...)
+	argv := slices.Concat(node.Argv, flags)
 	output, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
 	if err == nil || ctx.Err() != nil || !bytes.Contains(output, []byte(want)) {
 		return fmt.Errorf("node %d with %s: %v, want a refusal with %q:\n%s", node.ID, flags, err, want, output)

@@ -99,7 +99,7 @@ func (b *Broker) Launch() {
 	if b.options.IO != "" {
 		arguments = append(arguments, "--io", b.options.IO)
 	}
-	b.command = exec.Command(cmp.Or(b.options.Binary, Binary(b.t)), Override(arguments, b.options.Flags...)...)
+	b.command = exec.Command(cmp.Or(b.options.Binary, Binary(b.t)), append(arguments, b.options.Flags...)...)
 	b.command.Stdout, b.command.Stderr = b.log, b.log
 	if err := b.command.Start(); err != nil {
 		b.t.Fatal(err)
