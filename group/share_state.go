@@ -347,6 +347,7 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		g.defaults = m.newQueueDefaults()
 		g.refresh(c, true)
 	}
+	deadLetters := m.image.GroupConfigs(r.GroupID)[meta.ShareDeadLetterTopic.Name] != ""
 	for i, o := range r.Offsets {
 		epoch := int32(-1)
 		if i < len(r.Epochs) {
@@ -355,6 +356,7 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		topic, _ := m.image.TopicByID(o.Topic)
 		s, _ := g.stateOf(topic, o.Partition)
 		reset := share.Reset(o.Offset, epoch, s.Marks, g.dead.list(s.id()))
+		reset.MarkReset(s.Snapshot, s.Marks, g.dead.list(s.id()), deadLetters)
 		s.Snapshot, _ = reset.Snapshot()
 		s.Sequence = 0
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, reset.Marks()

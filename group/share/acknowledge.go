@@ -53,6 +53,9 @@ func (p *Partition) Acknowledge(holder Holder, acks []Ack) (sequence uint64, err
 		for ; i < j; i++ {
 			p.apply(&p.runs[i], &acks[n])
 		}
+		if acks[n].Type == Gap { // the job has not run
+			p.marks.remove(acks[n].First, acks[n].Last)
+		}
 		if acks[n].Type != Renew {
 			sequence = p.sequence
 		}

@@ -160,6 +160,7 @@ func (p *Partition) reconcile(from int64, b *Batch) {
 				kept = appendRun(kept, piece)
 			} else {
 				vanished = true
+				p.marks.remove(piece.first, piece.last)
 				p.countLost(p.lostWithin(b, piece.first, piece.last))
 			}
 		}
@@ -201,10 +202,12 @@ func (p *Partition) admit(b *Batch, r *Request) {
 			added.key, added.keyed = key, true
 			p.place(&added)
 		}
+		p.marks.remove(p.next, first-1)
 		p.runs, p.next = appendRun(p.runs, added), added.last+1
 		p.unfinished += added.size()
 		room -= added.size()
 	}
+	p.marks.remove(p.next, b.Last)
 	if p.next = b.Last + 1; p.unfinished == before {
 		p.Touch() // no acknowledgement will store this progress
 	}

@@ -162,6 +162,7 @@ func (p *Partition) Trim(start int64) {
 	lost := max(start-p.next, 0)
 	if lost > 0 {
 		lost -= overlap(p.Unused, p.next, start-1)
+		p.marks.remove(p.next, start-1)
 		p.next, p.nextTimestamp = start, 0 // the epochs stay, in case an older copy of the log returns
 	}
 	for i := range p.split(start) {

@@ -68,7 +68,7 @@ const (
 	OutcomeRedriven Outcome = "redriven"
 	// OutcomeNotDead is unfinished, done or was re-driven before.
 	OutcomeNotDead Outcome = "not_dead"
-	// OutcomeNoSuchJob lies beyond the end of its partition, or in a topic that the queue does not read.
+	// OutcomeNoSuchJob lies beyond the end of its partition, or in a partition that the queue does not read.
 	OutcomeNoSuchJob Outcome = "no_such_job"
 	// OutcomeRemoved has lost its record.
 	OutcomeRemoved Outcome = "removed"
@@ -192,14 +192,14 @@ func (p *Partition) classify(r Redrive, offset int64, listed *run, start, end in
 	case p.ledger.judges(r, offset) && !gone:
 		repeated = listed == nil
 	default:
-		repeated = p.marks.has(offset)
+		repeated = p.marks.has(offset) && !(gone && offset >= p.next) // after a reset, that job has yet to run
 	}
 	return repeated, gone && !repeated || offset >= end // a restored or truncated log has lost its end
 }
 
-// marks are offsets that were re-driven and have not died since, oldest first. They judge the dead letters that the list
-// cannot: those whose record is gone, and those below deadLedger.exactFrom. Losing a mark can repeat a job; keeping
-// one for a dead record would skip it.
+// marks are offsets that a re-drive or a reset has made available again and that have not died since, oldest first. They
+// judge the dead letters that the list cannot: those whose record is gone, and those below deadLedger.exactFrom. Losing
+// a mark can repeat a job; keeping one for a job that is dead or has never run would skip it.
 type marks struct{ recent, pinned []int64 }
 
 func (m *marks) has(offset int64) bool {
@@ -215,8 +215,32 @@ func (m *marks) add(offset int64, pin bool) {
 }
 
 func (m *marks) remove(first, last int64) {
+	if first > last {
+		return
+	}
 	within := func(offset int64) bool { return first <= offset && offset <= last }
 	m.recent, m.pinned = slices.DeleteFunc(m.recent, within), slices.DeleteFunc(m.pinned, within)
+}
+
+// MarkReset completes a Reset, given the earlier state. The jobs that the reset skips lose their marks. If the queue has
+// dead letters, the dead jobs that will run again get one, as far as there is room.
+func (p *Partition) MarkReset(snapshot, marks []byte, dead []DeadPage, deadLetters bool) {
+	earlier, err := Restore(snapshot)
+	if err != nil || !p.ledger.complete {
+		return
+	}
+	earlier.RestoreMarks(marks)
+	skip := func(first, last int64) { p.marks.remove(max(first, p.ledger.exactFrom), min(last, p.next-1)) }
+	earlier.eachUnfinished(func(r *run) { skip(r.first, r.last) })
+	skip(earlier.next, math.MaxInt64)
+	if !deadLetters || earlier.RestoreDead(dead) != nil {
+		return
+	}
+	for _, jobs := range earlier.ListDead(p.next, pinnedMarksMax).Ranges {
+		for offset := jobs.First; offset <= jobs.Last && len(p.marks.pinned) < pinnedMarksMax; offset++ {
+			p.marks.pinned = append(p.marks.pinned, offset)
+		}
+	}
 }
 
 // Marks encodes the re-drive marks, leader epochs, receipts and the ledger of dead jobs, or returns nil. They must be stored and replaced together with Snapshot.

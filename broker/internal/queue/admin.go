@@ -303,6 +303,8 @@ type redriveRequest struct {
 	Partition int32
 	share.Redrive
 	ImageIndex uint64
+	// Token is that of the stored state.
+	Token uint64 `json:",omitempty"`
 }
 
 type redriveResponse struct {
@@ -326,10 +328,16 @@ func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition
 	if !ok {
 		return share.Redriven{}, node.ErrUnknownPartition
 	}
-	if _, err := s.ShareStates(ctx, groupID); err != nil {
+	stored, err := s.ShareStates(ctx, groupID)
+	if err != nil {
 		return share.Redriven{}, err
 	}
-	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, redrive, s.Image().Index}
+	request := redriveRequest{Group: []byte(groupID), Topic: id.Topic, Partition: id.Partition, Redrive: redrive, ImageIndex: s.Image().Index}
+	for _, entry := range stored.States {
+		if entry.Topic == id.Topic && entry.Partition == id.Partition {
+			request.Token = entry.Token
+		}
+	}
 	response, err := s.calls.redrive.Call(ctx, partition.Leader, request)
 	switch {
 	case err != nil:
@@ -348,7 +356,7 @@ func (s *Service) serveRedrive(ctx context.Context, r redriveRequest) (response 
 		return redriveResponse{Redriven: result}, err
 	}
 	for err = errShareReload; err == errShareReload && ctx.Err() == nil; {
-		response.Redriven, err = s.redrive(ctx, string(r.Group), SharePartition{r.Topic, r.Partition}, r.Redrive)
+		response.Redriven, err = s.redrive(ctx, string(r.Group), SharePartition{r.Topic, r.Partition}, r.Redrive, r.Token)
 	}
 	if errors.Is(err, group.ErrGroupNotFound) {
 		return redriveResponse{NoGroup: true}, nil
@@ -356,7 +364,7 @@ func (s *Service) serveRedrive(ctx context.Context, r redriveRequest) (response 
 	return response, err
 }
 
-func (s *Service) redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (result share.Redriven, err error) {
+func (s *Service) redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive, storedToken uint64) (result share.Redriven, err error) {
 	p, err := s.partition(groupID, id)
 	if err == nil {
 		err = p.await(ctx, 0, nil)
@@ -378,6 +386,9 @@ func (s *Service) redrive(ctx context.Context, groupID string, id SharePartition
 	}
 	redrive.LettersStuck = p.writingLetters && p.lettersErr != nil
 	result, sequence := p.state.Redrive(redrive, s.tiers.PossibleLogStart(topic, id.Partition, log.Frontiers().Start), end)
+	if p.token != storedToken { // a reset may have replaced this state, which a dry run would not notice without a store
+		sequence = p.state.Touch()
+	}
 	p.idleChecks = 0
 	p.unlock()
 	return result, p.await(ctx, sequence, nil)
