@@ -53,7 +53,8 @@ const (
 	Redriven = RedriveOutcome(share.OutcomeRedriven)
 	// NotDead jobs are unfinished or done, for example after another re-drive, or belong to a topic that was deleted.
 	NotDead = RedriveOutcome(share.OutcomeNotDead)
-	// NoSuchJob is for an offset at or beyond the end of its partition. Redrive then returns ErrInvalidRequest.
+	// NoSuchJob is for an offset at or beyond the end of its partition, or a topic that the queue does not read. Redrive
+	// then returns ErrInvalidRequest.
 	NoSuchJob = RedriveOutcome(share.OutcomeNoSuchJob)
 	// RecordRemoved jobs have lost their record, for example to retention.
 	RecordRemoved = RedriveOutcome(share.OutcomeRemoved)
@@ -97,7 +98,7 @@ func (c *Client) Redrive(ctx context.Context, queue string, jobs ...DeadJob) ([]
 		err = run.RunKept(ctx, q, q.partitions, selection)
 	}
 	if err == nil {
-		err = q.checkEnds(ctx, run, selection)
+		err = q.checkJobs(ctx, run, selection)
 	}
 	outcomes := make([]RedriveOutcome, len(jobs))
 	for i, result := range run.Results(selection) {
@@ -138,6 +139,8 @@ type deadJobs struct {
 	topicIDs   map[string][16]byte
 	// unlisted counts, by partition, the dead jobs that only the dead-letter topic knows.
 	unlisted map[TopicPartition]int64
+	// reads has the topics that the queue reads.
+	reads map[string]bool
 }
 
 // openDeadJobs finds the partitions that may have dead jobs.
@@ -152,9 +155,10 @@ func (c *Client) openDeadJobs(ctx context.Context, queue string) (*deadJobs, err
 	if counts.IsQueue == 0 {
 		return nil, ErrUnknownGroup
 	}
-	q := &deadJobs{client: c, queue: queue, topicIDs: map[string][16]byte{}, unlisted: map[TopicPartition]int64{}}
+	q := &deadJobs{client: c, queue: queue, topicIDs: map[string][16]byte{}, unlisted: map[TopicPartition]int64{}, reads: map[string]bool{}}
 	for _, p := range counts.Partitions {
 		q.add(p.Topic, p.Partition)
+		q.reads[p.Topic] = true
 		q.unlisted[TopicPartition{p.Topic, p.Partition.Number}] = p.Unlisted
 	}
 	return q, nil
@@ -193,9 +197,11 @@ func (q *deadJobs) selectPartitions(ctx context.Context, jobs []DeadJob) error {
 	return nil
 }
 
-// checkEnds fails if a selected job does not exist. A job of a deleted topic, or of a topic whose ends cannot be
+// checkJobs fails if a selected job does not exist. A job of a deleted topic, or of a topic whose ends cannot be
 // looked up, is only not dead.
-func (q *deadJobs) checkEnds(ctx context.Context, run *redrive.Job, selection redrive.Selection) error {
+func (q *deadJobs) checkJobs(ctx context.Context, run *redrive.Job, selection redrive.Selection) error {
+	byName := slices.DeleteFunc(slices.Clone(selection), func(s share.Source) bool { return s.TopicID != "" }) // the others come from the queue
+	unread := run.CheckTopics(byName, func(topic string) bool { return q.reads[topic] })
 	ends := map[string][]int64{}
 	err := run.CheckEnds(selection, func(s share.Source) (int64, bool) {
 		if id := q.topicIDs[s.Topic]; s.TopicID != "" && s.TopicID != string(id[:]) {
@@ -209,7 +215,7 @@ func (q *deadJobs) checkEnds(ctx context.Context, run *redrive.Job, selection re
 		}
 		return ends[s.Topic][s.Partition], true
 	})
-	if err != nil {
+	if err = cmp.Or(unread, err); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	}
 	return nil

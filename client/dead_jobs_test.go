@@ -128,4 +128,13 @@ func (f adminFixture) rejectsRedrives() {
 		f.wantEqual(outcomes, []client.RedriveOutcome{client.NotReached, client.NotReached})
 	}
 	f.wantEqual(f.deadJobs(), dead)
+
+	unread := f.topic + "-unread"
+	f.check(f.CreateTopic(f.ctx, unread, client.TopicConfig{Partitions: 1}))
+	_, err = f.producer(client.ProducerConfig{}).Produce(f.ctx, client.Record{Topic: unread})
+	f.check(err)
+	f.wantOutcomes(f.Client, dead, client.Redriven, client.Redriven)
+	outcomes, err := f.Redrive(f.ctx, f.topic, client.DeadJob{TopicPartition: f.p1}, client.DeadJob{TopicPartition: client.TopicPartition{Topic: unread}})
+	f.wantErr(err, client.ErrInvalidRequest)
+	f.wantEqual(outcomes, []client.RedriveOutcome{client.NotDead, client.NoSuchJob})
 }

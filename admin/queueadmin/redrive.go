@@ -91,22 +91,40 @@ func (c *cluster) Read(ctx context.Context, partition int32, from int64) (letter
 
 func (c *cluster) letter(record *kgo.Record) redrive.Letter {
 	l := redrive.Letter{Offset: record.Offset, Millis: record.Timestamp.UnixMilli(), Source: share.SourceOfLetter(record.Key, record.Value, record.Headers, func(h kgo.RecordHeader) (string, []byte) { return h.Key, h.Value })}
-	if c.republishTo == "" || !l.Source.Copied {
-		return l
-	}
-	l.Republish = func(ctx context.Context) error {
-		headers := slices.DeleteFunc(slices.Clone(record.Headers), func(h kgo.RecordHeader) bool { return share.IsLetterHeader(h.Key) })
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Patience) // an interrupt must not hide the copy
-		defer cancel()
-		if err := c.produce(ctx, record.Attrs.CompressionType(), &kgo.Record{Topic: c.republishTo, Key: record.Key, Value: record.Value, Headers: headers}); err != nil {
-			return fmt.Errorf("republishing to %q: %w", c.republishTo, err)
-		}
-		return nil
+	if c.republishTo != "" && l.Source.Copied {
+		l.Copy = record
 	}
 	return l
+}
+
+// copyBatchBytes bounds the copies that are produced together. A larger one is produced alone.
+const copyBatchBytes = 256 << 10
+
+// Republish implements redrive.Republisher.
+func (c *cluster) Republish(ctx context.Context, letters []redrive.Letter) (int, error) {
+	if ctx.Err() != nil {
+		return 0, ctx.Err()
+	}
+	codec := letters[0].Copy.(*kgo.Record).Attrs.CompressionType()
+	var copies []*kgo.Record
+	var bytes int
+	for _, l := range letters {
+		letter := l.Copy.(*kgo.Record)
+		headers := slices.DeleteFunc(slices.Clone(letter.Headers), func(h kgo.RecordHeader) bool { return share.IsLetterHeader(h.Key) })
+		bytes += len(letter.Key) + len(letter.Value)
+		for _, h := range headers {
+			bytes += len(h.Key) + len(h.Value)
+		}
+		if len(copies) > 0 && (bytes > copyBatchBytes || letter.Attrs.CompressionType() != codec) {
+			break
+		}
+		copies = append(copies, &kgo.Record{Topic: c.republishTo, Key: letter.Key, Value: letter.Value, Headers: headers})
+	}
+	produced, err := c.produce(context.WithoutCancel(ctx), codec, copies) // an interrupt must not hide a copy
+	if err != nil {
+		err = fmt.Errorf("republishing to %q: %w", c.republishTo, err)
+	}
+	return produced, err
 }
 
 // copyBytesMax is above the size of any letter, which leaves the limit to the broker.
@@ -114,17 +132,34 @@ const copyBytesMax = 256 << 20
 
 var codecs = map[uint8]kgo.CompressionCodec{1: kgo.GzipCompression(), 2: kgo.SnappyCompression(), 3: kgo.Lz4Compression(), 4: kgo.ZstdCompression()}
 
-// produce sends a copy in the codec of its letter, since it may be too large in another.
-func (c *cluster) produce(ctx context.Context, codec uint8, record *kgo.Record) error {
+// produce sends copies in the codec of their letters, since they may be too large in another. It returns how many
+// precede the first that has failed.
+func (c *cluster) produce(ctx context.Context, codec uint8, copies []*kgo.Record) (int, error) {
 	if c.producers[codec] == nil {
 		producer, err := kgo.NewClient(append(slices.Clone(c.client.Opts()), kgo.ProducerBatchCompression(cmp.Or(codecs[codec], kgo.SnappyCompression())),
 			kgo.ProducerBatchMaxBytes(copyBytesMax), kgo.BrokerMaxWriteBytes(2*copyBytesMax))...)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		c.producers[codec] = producer
 	}
-	return c.producers[codec].ProduceSync(ctx, record).FirstErr()
+	attempt, cancel := context.WithTimeout(ctx, c.Patience)
+	defer cancel()
+	failures := map[*kgo.Record]error{}
+	for _, result := range c.producers[codec].ProduceSync(attempt, copies...) {
+		failures[result.Record] = result.Err
+	}
+	for i, record := range copies {
+		err := failures[record]
+		if len(copies) > 1 && errors.Is(err, kerr.MessageTooLarge) { // the topic may take it in a batch of its own
+			alone := &kgo.Record{Topic: record.Topic, Key: record.Key, Value: record.Value, Headers: record.Headers}
+			_, err = c.produce(ctx, codec, []*kgo.Record{alone})
+		}
+		if err != nil {
+			return i, err
+		}
+	}
+	return len(copies), nil
 }
 
 func (c *cluster) Positions(ctx context.Context) (map[int32]redrive.Position, error) {

@@ -212,6 +212,9 @@ func (app *application) warnAboutQueue(q *queueadmin.Queue) {
 			warn("retention, a trim or compaction removed %s", count(int(p.DeadRemoved), "dead job"))
 		}
 	}
+	if q.Counts != nil && q.Lost > 0 && q.DeadLetterTopic != "" {
+		fmt.Fprintln(app.errorOutput, lostJobsHint(q.Group))
+	}
 }
 
 // isRinglogQueueDefault reports whether a group has a value in which Ringlog's defaults differ from Kafka's.

@@ -86,7 +86,9 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		if r.DeadLetterTopic == "" {
 			return nil
 		}
+		endProgress := app.showRepublishing(r)
 		err := redriveLetters(ctx, client, r, start, to)
+		endProgress()
 		if q.ListsAllDeadJobs && !needsLetters && isUnreadable(err) && !errors.Is(err, redrive.ErrRejected) {
 			fmt.Fprintf(app.errorOutput, "warning: the dead letters were not read, so jobs whose records have expired are not counted: %s\n", escapeControls(err.Error()))
 			return nil
@@ -117,6 +119,38 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		return &failure{exitRefused, err, "say where to continue with --from"}
 	}
 	return err
+}
+
+// showRepublishing shows the progress of a run that produces copies, and returns the function that ends that.
+func (app *application) showRepublishing(r *redrive.Job) (end func()) {
+	if !r.Execute || !r.Republishes {
+		return func() {}
+	}
+	bars := map[int32]*countProgress{}
+	end = func() {
+		for _, bar := range bars {
+			bar.done()
+		}
+		clear(bars)
+	}
+	r.Progress = func(partition int32, done, total int64) {
+		if done == total {
+			end()
+			return
+		}
+		if bars[partition] == nil {
+			end()
+			bars[partition] = app.countProgress(fmt.Sprintf("letters of %s-%d", r.DeadLetterTopic, partition))
+		}
+		bars[partition].set(int(done), int(total))
+	}
+	return end
+}
+
+// lostJobsHint says how to recover the jobs that had a dead letter before they were lost.
+func lostJobsHint(group string) string {
+	return "lost jobs that had been re-driven may still have copies in their dead letters; to count all letters, also those of jobs that have succeeded: ringlog queue redrive " +
+		printable(group) + " --from start --to TOPIC"
 }
 
 func expiredHint(r *redrive.Job) string {
@@ -162,37 +196,34 @@ func checkSelection(ctx context.Context, admin *kadm.Client, r *redrive.Job, q *
 
 // findUnknownSource returns an error for a selected record that is not dead because the queue has no such job.
 func findUnknownSource(ctx context.Context, admin *kadm.Client, r *redrive.Job, q *queueadmin.Queue, selection redrive.Selection) error {
-	ends := map[string]map[int32]kadm.ListedOffset{}
-	for _, job := range r.Results(selection) {
-		if job.Outcome != share.OutcomeNotDead {
-			continue
-		}
-		if _, asked := ends[job.Topic]; !asked {
-			if isTopicMissing(ctx, admin, job.Topic) {
-				return fmt.Errorf("there is no topic %q", job.Topic)
+	ends := map[string]map[int32]kadm.ListedOffset{} // empty for a missing topic, and nil if the lookup has failed
+	partitions := func(topic string) (int, bool) {
+		if _, asked := ends[topic]; !asked {
+			ends[topic] = nil
+			if isTopicMissing(ctx, admin, topic) {
+				ends[topic] = map[int32]kadm.ListedOffset{}
+			} else if listed, err := admin.ListEndOffsets(ctx, topic); err == nil && listed.Error() == nil {
+				ends[topic] = listed[topic]
 			}
-			listed, err := admin.ListEndOffsets(ctx, job.Topic)
-			if err != nil || listed.Error() != nil {
-				return nil // the general message has to do
-			}
-			ends[job.Topic] = listed[job.Topic]
 		}
-		if _, exists := ends[job.Topic][job.Partition]; !exists {
-			return fmt.Errorf("topic %q has no partition %d", job.Topic, job.Partition)
-		}
+		return len(ends[topic]), ends[topic] != nil
 	}
 	reads := func(topic string) bool {
 		return slices.ContainsFunc(q.Partitions, func(p queueadmin.Partition) bool { return p.Topic == topic })
 	}
-	end := func(s share.Source) (int64, bool) { return ends[s.Topic][s.Partition].Offset, true }
-	return cmp.Or(r.CheckTopics(selection, reads), r.CheckEnds(selection, end))
+	end := func(s share.Source) (int64, bool) { return ends[s.Topic][s.Partition].Offset, ends[s.Topic] != nil }
+	return cmp.Or(r.CheckPartitions(selection, partitions), r.CheckTopics(selection, reads), r.CheckEnds(selection, end))
 }
 
 // redriveReport is the output of queue redrive.
 type redriveReport struct {
 	*redrive.Job
 	// DeadRemoved is the queue's count of the dead jobs that retention has removed.
-	DeadRemoved  int64              `json:"dead_removed"`
+	DeadRemoved int64 `json:"dead_removed"`
+	// Lost is the queue's count of the jobs that have left the log unfinished.
+	Lost int64 `json:"lost,omitempty"`
+	// Unconfirmed replaces that of the Job. It includes the copies beyond those that the two counts explain.
+	Unconfirmed  int64              `json:"unconfirmed,omitempty"`
 	RedrivenJobs []redrive.JobRange `json:"redriven_jobs,omitempty"`
 	// Selected has the outcome of each --source.
 	Selected []redrive.Result `json:"selected,omitempty"`
@@ -201,8 +232,9 @@ type redriveReport struct {
 func newRedriveReport(r *redrive.Job, q *queueadmin.Queue, selection redrive.Selection) redriveReport {
 	report := redriveReport{Job: r, Selected: r.Results(selection)}
 	if q.Counts != nil {
-		report.DeadRemoved = q.DeadRemoved
+		report.DeadRemoved, report.Lost = q.DeadRemoved, q.Lost
 	}
+	report.Unconfirmed = max(r.Unconfirmed, r.Republished-report.DeadRemoved-report.Lost)
 	if r.Execute {
 		report.RedrivenJobs = r.Ran()
 	}
@@ -300,6 +332,13 @@ func (app *application) printRedrive(r redriveReport, failed bool) {
 	})
 	if r.Unverified > 0 {
 		fmt.Fprintf(app.errorOutput, "warning: %d letters could be matched only by offset; if the source or the dead-letter topic has lost its end since they were written, check their jobs\n", r.Unverified)
+	}
+	if r.Unconfirmed > 0 {
+		fmt.Fprintf(app.errorOutput, "warning: the queue no longer knows whether %d of the %d republished jobs have succeeded since they died, as after a deletion of their topic or a reset; those that have will run again\n",
+			r.Unconfirmed, r.Republished)
+	}
+	if r.Lost > r.Republished && r.DeadLetterTopic != "" && !r.Again {
+		fmt.Fprintf(app.errorOutput, "the queue has lost %s\n%s\n", count(int(r.Lost), "unfinished job"), lostJobsHint(r.Group))
 	}
 	if r.DeadRemoved > 0 {
 		fmt.Fprintf(app.errorOutput, "retention, a trim or compaction has removed %s since the queue's last reset\n", count(int(r.DeadRemoved), "dead job"))

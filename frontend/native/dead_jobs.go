@@ -27,8 +27,9 @@ func (c *call) countDead(ctx context.Context, request *wire.CountDead) (wire.Mes
 		return nil, err
 	}
 	response, bytes := &wire.DeadCounts{IsQueue: 1}, 0
-	for _, p := range queue.Partitions {
-		if (p.Dead > 0 || p.Error != "") && c.security.Allows(meta.OpDescribe, meta.ACLTopic, p.Topic) {
+	for i, p := range queue.Partitions {
+		firstOfTopic := i == 0 || queue.Partitions[i-1].Topic != p.Topic // tells the client which topics the queue reads
+		if (p.Dead > 0 || p.Error != "" || firstOfTopic) && c.security.Allows(meta.OpDescribe, meta.ACLTopic, p.Topic) {
 			response.Partitions = append(response.Partitions,
 				wire.DeadCount{Partition: wire.Partition{Topic: p.TopicID, Number: p.Partition}, Topic: p.Topic, Dead: p.Dead, Unlisted: p.DeadUnlisted})
 			bytes += deadEntryBytes + len(p.Topic)

@@ -197,3 +197,54 @@ func TestLettersOfAnEarlierTopicStayValidAfterARepeatedAdoption(t *testing.T) {
 	}
 	w.run(job, Tally{Redriven: 3})
 }
+
+func (w *world) reset(offset int64) {
+	snapshot, _ := w.queue.Snapshot()
+	marks, dead := w.queue.Marks(), w.queue.DeadPages()
+	w.queue = share.Reset(offset, -1, marks, dead)
+	w.queue.MarkReset(snapshot, marks, dead, true)
+	w.failOver()
+}
+
+func TestCopiesAfterAReset(t *testing.T) {
+	for name, test := range map[string]struct {
+		meanwhile func(*world)
+		copies    []int64
+	}{
+		"succeeded":      {func(w *world) { w.work(always) }, []int64{0}},
+		"one dies again": {func(w *world) { w.work(func(job int64) bool { return job != 2 }) }, []int64{0, 2}},
+		"never ran":      {func(*world) {}, []int64{0, 1, 2, 3}},
+		"skipped":        {func(w *world) { w.reset(3); w.work(always) }, []int64{0, 1, 2}},
+		"second reset":   {func(w *world) { w.work(always); w.reset(4) }, []int64{0}},
+		"compacted away": {func(w *world) {
+			w.queue.Acquire(0, &share.Batch{First: 3, Last: 3}, &share.Request{Holder: 2, Records: 1}, nil)
+			if _, err := w.queue.Acknowledge(2, []share.Ack{{First: 3, Last: 3, Type: share.Accept}}); err != nil {
+				w.Fatal(err)
+			}
+		}, []int64{0, 1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newListingWorld(t, 4, 1)
+			w.reset(1)
+			test.meanwhile(w)
+			w.logStart, w.republish = 4, true
+			if job := bulk(); job.Run(t.Context(), w) != nil || !slices.Equal(w.copies, test.copies) {
+				t.Errorf("republished %v, want %v", w.copies, test.copies)
+			}
+		})
+	}
+}
+
+func TestCopiesAreProducedInBatches(t *testing.T) {
+	const jobs = 2 * PageLetters
+	w := newListingWorld(t, jobs, 1)
+	w.logStart, w.republish = jobs, true
+	w.copyFails = func(l Letter) bool { return l.Offset == 10 }
+	if job := bulk(); job.Run(t.Context(), w) == nil || job.Republished != 10 || w.position != 10 {
+		t.Fatalf("%+v at position %d, want a failure after 10", job.Tally, w.position)
+	}
+	w.copyFails = nil
+	if w.run(bulk(), Tally{Republished: jobs - 10}); len(w.copies) != jobs || w.batches != 3 {
+		t.Errorf("%d copies in %d batches", len(w.copies), w.batches)
+	}
+}

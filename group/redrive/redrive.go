@@ -58,8 +58,14 @@ type Letter struct {
 	Source share.Source
 	// Death is needed only by Adopt.
 	Death share.Letter
-	// Republish produces the letter's copy of an expired source. It may be nil.
-	Republish func(context.Context) error
+	// Copy is what a Republisher needs to produce the letter's copy of an expired source. It may be nil.
+	Copy any
+}
+
+// Republisher is implemented by a Cluster whose letters have a Copy.
+type Republisher interface {
+	// Republish produces the copies of the first letters, and returns how many. That is at least one unless it fails.
+	Republish(context.Context, []Letter) (int, error)
 }
 
 // Cluster gives a Job access to its queue and dead-letter topic. Each call has its own timeout.
@@ -94,14 +100,19 @@ type Job struct {
 	KeepPosition bool `json:"-"`
 	// SkipExpired passes over the letters whose source has expired and that are not republished.
 	SkipExpired bool `json:"-"`
-	// Republishes says that each letter with a copy has Letter.Republish.
+	// Republishes says that each letter with a copy has Letter.Copy.
 	Republishes bool `json:"-"`
 	// HoldExpired makes Run go on after such a letter, leave the position before it, and return ErrExpired at the end.
 	// The next run reads the later letters again, so the queue must list all dead jobs, and none may be republished.
 	HoldExpired bool `json:"-"`
 	// Patience is how long Run waits without progress.
 	Patience time.Duration `json:"-"`
+	// Progress, unless nil, is told how many letters of a partition have been handled, and how many there are.
+	Progress func(partition int32, done, total int64) `json:"-"`
 	Tally
+	// Unconfirmed counts the republished copies about which the queue could not be asked, as after the deletion of
+	// their topic. Their jobs may have succeeded since they died.
+	Unconfirmed int64 `json:"unconfirmed,omitempty"`
 	// DeadJobs are those that a dry run has found in the queue itself.
 	DeadJobs []DeadJobs `json:"dead_jobs,omitempty"`
 	// Unverified counts the letters that were matched to their source, or to the position, by offset alone: they have
@@ -218,6 +229,7 @@ func (r *run) start(ctx context.Context, stored Position) (wanted Range, err err
 
 func (r *run) handleRange(ctx context.Context, left Range) error {
 	err := r.save(ctx) // before any change, in case that is not allowed
+	first := left.From
 	for err == nil && left.From < left.Until {
 		var letters []Letter
 		if letters, left.From, err = r.readVerified(ctx, left); err != nil {
@@ -227,6 +239,9 @@ func (r *run) handleRange(ctx context.Context, left Range) error {
 			err = r.handle(ctx, page)
 			if err = errors.Join(err, r.save(ctx)); err != nil {
 				break
+			}
+			if r.Progress != nil {
+				r.Progress(r.partition, page[len(page)-1].Offset+1-first, left.Until-first)
 			}
 		}
 	}
@@ -311,7 +326,11 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 		if len(batch) == 0 {
 			return nil
 		}
-		result, retry, err := r.request(ctx, batch, gone, expired)
+		result, retry, err := r.request(ctx, batch, gone)
+		unanswered := gone || errors.Is(err, ErrRejected) || err == nil && result.Handled == 0 && !r.Execute // an older broker has no dry run
+		if unanswered && (expired || !r.Execute) {
+			result, err = assumedResult(batch, expired), nil
+		}
 		if err == nil {
 			r.step++
 		}
@@ -327,24 +346,70 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 		for i, l := range batch[:result.Handled] { // before any of them can stop the run
 			r.noteLetter(l, result.Outcome(i, l.Source.Offset), gone)
 		}
-		for _, l := range batch[:result.Handled] {
-			if slices.Contains(result.Expired, l.Source.Offset) {
-				if err := r.republish(ctx, l); err != nil {
-					return err
-				}
-			} else if l.Source.Checksum == 0 || !result.Checked {
-				r.Unverified++
-			}
-			if len(r.seen) == rememberedMax {
-				clear(r.seen)
-			}
-			r.seen[l.Source] = true
-			r.pass(l)
+		republished := r.Republished
+		err = r.settle(ctx, batch[:result.Handled], result)
+		if unanswered {
+			r.Unconfirmed += r.Republished - republished
+		}
+		if err != nil {
+			return err
 		}
 		if batch, progressed = batch[result.Handled:], time.Now(); len(batch) == 0 {
 			return nil
 		}
 	}
+}
+
+// settle republishes the expired ones of the letters that the queue has handled, and moves the position over them all.
+func (r *run) settle(ctx context.Context, letters []Letter, result share.Redriven) error {
+	isExpired := func(l Letter) bool { return slices.Contains(result.Expired, l.Source.Offset) }
+	var produced int // copies that are produced, and whose letters the loop has yet to reach
+	var failure error
+	for i, l := range letters {
+		switch {
+		case !isExpired(l):
+			if l.Source.Checksum == 0 || !result.Checked {
+				r.Unverified++
+			}
+		case l.Copy == nil:
+			if err := r.expire(l); err != nil {
+				return err
+			}
+		default:
+			if produced == 0 && failure == nil {
+				produced, failure = r.republish(ctx, letters[i:], isExpired)
+			}
+			if produced == 0 {
+				return failure
+			}
+			produced--
+			r.Republished++
+		}
+		if len(r.seen) == rememberedMax {
+			clear(r.seen)
+		}
+		r.seen[l.Source] = true
+		r.pass(l)
+	}
+	return failure
+}
+
+// republish is Republisher.Republish for the expired letters up to the first without a copy, which may stop the run.
+func (r *run) republish(ctx context.Context, letters []Letter, isExpired func(Letter) bool) (int, error) {
+	var copies []Letter
+	for _, l := range letters {
+		if !isExpired(l) {
+			continue
+		}
+		if l.Copy == nil {
+			break
+		}
+		copies = append(copies, l)
+	}
+	if !r.Execute {
+		return len(copies), nil
+	}
+	return r.cluster.(Republisher).Republish(ctx, copies)
 }
 
 // noteLetter records an outcome. gone says that the letter's topic was deleted.
@@ -358,7 +423,7 @@ func (r *run) noteLetter(l Letter, outcome share.Outcome, gone bool) {
 }
 
 // request also sends expired records, because the queue knows which of them were re-driven in time.
-func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (result share.Redriven, retry bool, err error) {
+func (r *run) request(ctx context.Context, batch []Letter, gone bool) (result share.Redriven, retry bool, err error) {
 	var offsets []int64
 	checksums := map[int64]uint32{}
 	for _, l := range batch {
@@ -377,19 +442,25 @@ func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (
 	if !gone { // an interrupt must not hide what was re-driven
 		result, retry, err = r.cluster.Revive(context.WithoutCancel(ctx), batch[0].Source.Topic, batch[0].Source.Partition, request)
 	}
-	switch unanswered := gone || errors.Is(err, ErrRejected) || err == nil && result.Handled == 0 && !r.Execute; { // an older broker has no dry run
-	case unanswered && expired:
-		return share.Redriven{Handled: len(batch), Expired: offsets}, false, nil
-	case unanswered && !r.Execute:
-		return share.Redriven{Handled: len(batch), Revived: len(batch)}, false, nil
-	}
 	return result, retry, err
 }
 
-// republish deals with a letter whose source has expired.
-func (r *run) republish(ctx context.Context, l Letter) error {
-	switch {
-	case l.Republish == nil && !r.SkipExpired && r.Selects == nil:
+// assumedResult stands in for a response of the queue, and takes every job to be dead.
+func assumedResult(batch []Letter, expired bool) share.Redriven {
+	result := share.Redriven{Handled: len(batch)}
+	for _, l := range batch {
+		if expired {
+			result.Expired = append(result.Expired, l.Source.Offset)
+		} else {
+			result.Revived++
+		}
+	}
+	return result
+}
+
+// expire deals with a letter whose source has expired, and that is not republished.
+func (r *run) expire(l Letter) error {
+	if !r.SkipExpired && r.Selects == nil {
 		if r.expiredErr == nil {
 			r.expiredErr = fmt.Errorf("dead letter %d of %s-%d: %w", l.Offset, r.DeadLetterTopic, r.partition, ErrExpired)
 			if !l.Source.Copied {
@@ -403,16 +474,9 @@ func (r *run) republish(ctx context.Context, l Letter) error {
 		r.Expired++
 		r.held = true
 		return nil
-	case l.Republish == nil:
-		r.Expired++
-		r.held = r.Selects != nil
-		return nil
-	case r.Execute:
-		if err := l.Republish(ctx); err != nil {
-			return err
-		}
 	}
-	r.Republished++
+	r.Expired++
+	r.held = r.Selects != nil
 	return nil
 }
 

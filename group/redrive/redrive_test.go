@@ -26,6 +26,8 @@ type world struct {
 	now, committed int64
 	accepted       map[int64]int // how often each job has succeeded
 	copies         []int64
+	batches        int // of copies
+	copyFails      func(Letter) bool
 	republish      bool
 	before, after  func() error // around a request to the queue
 	savingFails    bool
@@ -98,9 +100,9 @@ func (w *world) Logs(context.Context) (map[int32]Range, error) {
 
 func (w *world) Read(_ context.Context, _ int32, from int64) ([]Letter, int64, error) {
 	page := slices.Clone(w.letters[from:min(int(from)+PageLetters, len(w.letters))])
-	for i, l := range page {
+	for i := range page {
 		if w.republish {
-			page[i].Republish = func(context.Context) error { w.copies = append(w.copies, l.Source.Offset); return nil }
+			page[i].Copy = true
 		}
 	}
 	next := from + int64(len(page))
@@ -108,6 +110,17 @@ func (w *world) Read(_ context.Context, _ int32, from int64) ([]Letter, int64, e
 		page = slices.DeleteFunc(page, w.compacted)
 	}
 	return page, next, nil
+}
+
+func (w *world) Republish(_ context.Context, letters []Letter) (int, error) {
+	w.batches++
+	for i, l := range letters {
+		if w.copyFails != nil && w.copyFails(l) {
+			return i, errLost
+		}
+		w.copies = append(w.copies, l.Source.Offset)
+	}
+	return len(letters), nil
 }
 
 func (w *world) Positions(context.Context) (map[int32]Position, error) {

@@ -96,6 +96,19 @@ func (j *Job) CheckTopics(selection Selection, reads func(topic string) bool) er
 	})
 }
 
+// CheckPartitions finds the selected jobs that are not dead because their partition does not exist. See checkSources.
+func (j *Job) CheckPartitions(selection Selection, partitions func(topic string) (count int, known bool)) error {
+	return j.checkSources(selection, func(s share.Source) error {
+		switch count, known := partitions(s.Topic); {
+		case !known || int(s.Partition) < count:
+			return nil
+		case count == 0:
+			return fmt.Errorf("there is no topic %q", s.Topic)
+		}
+		return fmt.Errorf("topic %q has no partition %d", s.Topic, s.Partition)
+	})
+}
+
 // CheckEnds finds the selected jobs that are not dead because their partition ends before them. See checkSources.
 func (j *Job) CheckEnds(selection Selection, end func(share.Source) (offset int64, known bool)) error {
 	return j.checkSources(selection, func(s share.Source) error {

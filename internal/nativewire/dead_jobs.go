@@ -15,7 +15,7 @@ func (m *CountDead) fields(c *Codec) { c.str(&m.Group) }
 // DeadCounts is the response to CountDead.
 type DeadCounts struct {
 	IsQueue uint8 // 0 if no queue has that name
-	// Partitions include those whose count is not known.
+	// Partitions include those whose count is not known, and at least one of each topic that the queue reads.
 	Partitions []DeadCount
 }
 

@@ -187,6 +187,8 @@ func (s site) testRedriveOfUnknownSources(t *testing.T) {
 		"NAME-typo:0:0": `there is no topic "unknown-typo"`, "NAME:7:0": "has no partition 7", "NAME:0:1": "has no offset 1", "dlq.NAME:0:0": "does not read topic",
 	} {
 		q.wantFailure("queue redrive NAME --execute --source "+source, 4, message)
+		output, _, _ := q.try("queue redrive NAME --execute --source " + source)
+		wantText(t, output, "no_such_job")
 	}
 	s.redriveInConsole(q, "source=NAME:0:0&source=NAME:0:1", http.StatusNotFound, "has no offset 1: its log ends at 1", "Re-driven: unknown:0:0. No such job: unknown:0:1")
 	s.redriveInConsole(q, "source=NAME:0:0", http.StatusConflict, "Not dead: unknown:0:0")

@@ -3,15 +3,19 @@ package queuetest
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/queueadmin"
@@ -102,4 +106,85 @@ func (s site) testRepublishingWithoutCopies(t *testing.T) {
 		}
 	}
 	wantText(t, q.run("queue redrive NAME --to NAME --skip-expired --execute"), "dlq.copyless 0 0 1 0 0")
+}
+
+// resetQueue has dead letters of values, and was then reset to a position.
+func (s site) resetQueue(t *testing.T, name, position string, values ...string) *queue {
+	q := s.newQueue(t, name, 1)
+	q.produce(values...)
+	s.rejectAll(q)
+	q.await("the worker to leave", func(d *queueadmin.Queue) bool { return len(d.Workers) == 0 })
+	q.run("queue reset NAME --execute --to " + position)
+	return q
+}
+
+func (s site) testRepublishingAfterAReset(t *testing.T) {
+	q := s.resetQueue(t, "rerun", "1", "a", "b", "c")
+	q.wantLines(drain, "b", "c")
+	q.run("topic trim NAME --to end --yes")
+	for _, flag := range []string{"", "--execute"} {
+		output, warnings, _ := q.try("queue redrive NAME --to NAME " + flag)
+		if wantText(t, output, "dlq.rerun 0 1 0 2 0"); strings.Contains(warnings, "warning") {
+			t.Errorf("%q: %s", flag, warnings)
+		}
+	}
+	q.wantLines(drain, "a")
+}
+
+func (s site) testDryRunAfterAReset(t *testing.T) {
+	q := s.resetQueue(t, "previewed", "3", "a", "b", "c", "d", "e", "f")
+	wantText(t, q.run("queue redrive NAME"), "previewed 0 0-2", "dlq.previewed 3 0 0 3 0")
+	wantText(t, q.run("queue redrive NAME --execute"), "dlq.previewed 3 0 0 3 0")
+}
+
+func (s site) testRepublishingOfADeletedTopic(t *testing.T) {
+	q := s.newQueue(t, "orphaned", 1)
+	q.produce("a", "b", "c")
+	s.rejectAll(q)
+	q.run("topic delete NAME --yes")
+	q.run("topic create NAME-out --partitions 1")
+	q.wantFailure("queue redrive NAME --to NAME-out", 0, "no longer knows whether 3 of the 3")
+	wantText(t, q.run("queue redrive NAME --to NAME-out --json"), `"republished": 3`, `"unconfirmed": 3`)
+	q.wantFailure("queue redrive NAME --to NAME-out --execute", 0, "no longer knows whether 3 of the 3")
+}
+
+func (s site) testJobsLostAfterARedrive(t *testing.T) {
+	q := s.newQueue(t, "overtaken", 1)
+	q.produce("a", "b")
+	s.rejectAll(q)
+	q.run("queue redrive NAME --execute")
+	q.run("topic trim NAME --to end --yes")
+	for _, command := range []string{"queue describe NAME", "queue redrive NAME --to NAME --execute"} {
+		q.wantFailure(command, 0, "--from start --to TOPIC")
+	}
+	q.run("queue redrive NAME --from start --to NAME --execute")
+	q.wantLines(drain, "a", "b")
+}
+
+func (s site) testCopiesAreBatched(t *testing.T) {
+	var values []string
+	for i := range 100 {
+		values = append(values, fmt.Sprintf("copy-%03d-%s", i, rand.Text()))
+	}
+	q := s.expiredQueue(t, "batched", values...)
+	q.run("topic create NAME-target --partitions 1")
+	var requests atomic.Int64
+	client := connect(t, s.Address, kgo.FetchMaxWait(metadataAge), kgo.WithHooks(produceCounter{&requests}))
+	job := &redrive.Job{Group: q.name, DeadLetterTopic: "dlq.batched", Execute: true, Patience: devcluster.Timeout}
+	if check(t, queueadmin.Redrive(t.Context(), client, job, "batched-target")); requests.Load() == 0 || requests.Load() > 10 {
+		t.Errorf("%d produce requests for %d copies", requests.Load(), job.Republished)
+	}
+	q.wantLines("consume NAME-target --until end", values...)
+
+	q.run("topic create NAME-small --partitions 1 --config max.message.bytes=1024")
+	q.run("queue redrive NAME --from start --to NAME-small --execute")
+	q.wantLines("consume NAME-small --until end", values...)
+}
+
+type produceCounter struct{ requests *atomic.Int64 }
+
+func (c produceCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.Produce.Int16() {
+		c.requests.Add(1)
+	}
 }
