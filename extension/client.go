@@ -13,8 +13,9 @@ type Client struct {
 
 // AppendThen is Append without the wait, so that pipelined requests share commits. Only the handler may call it.
 //
-// Each partition gets a connection's records in order, also through a failover. Every later operation of the Session
-// waits for them, so a read sees them. The records must not change until then is called.
+// Each partition gets a connection's records in order, also through a failover. Later operations of the handler wait
+// for them, so a read sees them. On other goroutines, a read waits only for appends to its own topics and a long poll
+// for none, so an offline partition stops no subscription. The records must not change until then is called.
 //
 // then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
 // in order, but possibly on another goroutine and concurrently with the handler of a later request.
@@ -33,15 +34,23 @@ func (c *Client) closeOnFailure(_ *bufio.Writer, _ []Position, err error) {
 }
 
 // Send sends a message that no request has asked for, such as a greeting or a subscribed record, between two
-// responses. It waits for a slow client, and for a handler that has flushed part of its response. Call it from open or from Go.
+// responses. Call it from open or from Go. It does not keep message.
+//
+// A lone message leaves at once, and those that are sent during a write share the next one. Send waits while 64 KiB are
+// waiting for a slow client, and for a handler that has flushed part of its response.
+//
+// Acknowledge, Commit and Trim wait until earlier messages are written to the socket. If the connection ends first,
+// they fail with ErrUnavailable, and Acknowledge releases the jobs that it was to accept.
 func (c *Client) Send(message []byte) error { return c.pipeline.send(message) }
 
-// Go runs f on a new goroutine once the response written so far has been sent. Call it from open or the handler.
-// ctx ends with the connection, and a panic closes only the connection.
+// Go runs f on a new goroutine. ctx ends with the connection, and a panic closes only the connection. Any goroutine may
+// call it. If the handler does, f starts once the response written so far has been sent, and otherwise at once.
 func (c *Client) Go(f func(ctx context.Context)) { c.pipeline.start(f) }
 
-// Close waits for the earlier appends and ends the connection, with a reason for the log. It drops unsent responses.
+// Close ends the connection, with a reason for the log. It waits for the earlier appends, and up to two seconds for the
+// client to take the earlier messages. It drops unsent responses.
 func (c *Client) Close(reason error) {
 	c.pipeline.store()
+	c.pipeline.finishSending()
 	c.pipeline.conn.Close(reason)
 }

@@ -5,9 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -38,16 +36,13 @@ type SplitFunc func(data []byte) (int, error)
 func (f SplitFunc) Split(data []byte) (int, error) { return f(data) }
 
 // Handler serves one request, given without its length or delimiter, and may block. It may keep request, and
-// use response until it returns. The response is then sent as written; a handler that streams calls Flush, which waits for a slow
-// client. An error closes the connection after the response. ctx ends with the connection.
+// use response until it returns. The response is then sent as written; a handler that streams calls Flush, which batches and
+// waits for a slow client as [Client.Send] does. An error closes the connection after the response. ctx ends with the connection.
 type Handler func(ctx context.Context, request []byte, response *bufio.Writer) error
 
 // Pipelined returns a Frontend.Protocol that calls a handler for the requests of each connection, one after another.
 // It calls open when a client connects; the client's session can be used from its first request on. It panics if
 // framing is invalid.
-//
-// It closes a connection whose first request has an HTTP request line. Any web page can make a browser post to the port,
-// and the lines of the body would be served as requests. Use Frontend.HTTP to serve HTTP.
 func Pipelined(framing Framing, open func(*Client) Handler) frontend.Protocol {
 	p := newFramed(framing, open)
 	p.opensAtOnce = true
@@ -74,11 +69,6 @@ func newFramed(framing Framing, open func(*Client) Handler) *framed {
 		bytesMax: cmp.Or(framing.BytesMax, 2<<20), reuse: framing.ReuseRequests, open: open,
 	}
 }
-
-var (
-	httpRequestLine = regexp.MustCompile(`^[A-Z]+ /\S* HTTP/1\.1\r`)
-	errHTTPRequest  = errors.New("the client sent an HTTP request")
-)
 
 type framed struct {
 	delimiter             []byte
@@ -107,8 +97,7 @@ const lingerTime = 100 * time.Millisecond
 type framedSession struct {
 	*framed
 	conn    Conn
-	scanned int  // bytes of the incomplete frame at which no delimiter starts
-	begun   bool // a request has arrived
+	scanned int // bytes of the incomplete frame at which no delimiter starts
 
 	mu      sync.Mutex
 	queue   []framedRequest
@@ -170,11 +159,6 @@ func (s *framedSession) tooLarge() error {
 }
 
 func (s *framedSession) Receive(frame *buffer.Buffer, data []byte) error {
-	if !s.begun && httpRequestLine.Match(data) {
-		frame.Release()
-		return errHTTPRequest
-	}
-	s.begun = true
 	request := framedRequest{frame, data[s.lengthBytes : len(data)-len(s.delimiter)], s.conn.Turn(nil)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,10 +185,10 @@ func (s *framedSession) Closed(error) {
 
 // run leaves running set after an error or a panic, so that no later request is served.
 func (s *framedSession) run(ctx context.Context) {
-	p := &s.pipeline
+	p, goroutine := &s.pipeline, goroutineID()
 	if s.handle == nil {
 		p.ctx = ctx
-		s.handle = s.open(&Client{s.conn.Session(), p})
+		s.handle = s.open(&Client{orderedSession{s.conn.Session(), p}, p})
 		p.opened()
 	}
 	for {
@@ -214,7 +198,7 @@ func (s *framedSession) run(ctx context.Context) {
 			if !s.await(ctx) && s.stop() {
 				return
 			}
-		} else if err := s.serve(ctx, request); err != nil {
+		} else if err := s.serve(ctx, goroutine, request); err != nil {
 			s.conn.Close(err)
 			return
 		}
@@ -255,7 +239,7 @@ func (s *framedSession) stop() bool {
 	return !s.running
 }
 
-func (s *framedSession) serve(ctx context.Context, request framedRequest) error {
+func (s *framedSession) serve(ctx context.Context, goroutine uint64, request framedRequest) error {
 	body := slices.Clip(request.body) // the next request may follow it
 	if !s.reuse {
 		body = bytes.Clone(body)
@@ -263,10 +247,13 @@ func (s *framedSession) serve(ctx context.Context, request framedRequest) error 
 	p, returned := &s.pipeline, false
 	defer func() {
 		if !returned { // a panic
+			p.handler.Store(0)
 			p.abort(request.frame)
 		}
 	}()
+	p.handler.Store(goroutine)
 	err := s.handle(ctx, body, p.response)
+	p.handler.Store(0)
 	returned = true
 	// The frame is held also for a copy, so that the request counts as memory in use.
 	if err = cmp.Or(err, p.endRequest(request.frame, request.turn)); err != nil {

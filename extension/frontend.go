@@ -23,6 +23,9 @@ type Frontend struct {
 	Addr string
 	// Protocol serves a framed protocol, and is usually made by [Pipelined]. Its NewSession receives a [Conn].
 	Protocol frontend.Protocol
+	// AllowHTTP is for a Protocol that begins with an HTTP request, such as WebSocket. Without it, such a connection is
+	// closed, because any web page can make a browser send commands in the path or the body of a request.
+	AllowHTTP bool
 	// HTTP serves one HTTP request. The session is valid until it returns.
 	HTTP func(http.ResponseWriter, *http.Request, Session)
 }
@@ -63,6 +66,8 @@ type Conn interface {
 	Session() Session
 	// Go runs f on a new goroutine. ctx ends with the connection, and a panic closes only the connection.
 	Go(f func(ctx context.Context))
+	// Ended reports whether the connection is closed. If it is false in the Release of a reply, the reply was written.
+	Ended() bool
 	// AppendAll is Append for several writes, which share commits. Each partition gets its records in order, and each
 	// write succeeds or fails on its own.
 	AppendAll(ctx context.Context, writes []Write)

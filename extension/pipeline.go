@@ -6,8 +6,8 @@ package extension
 //
 // store gives all collected appends to the broker in one call, and only one such call is in progress, which keeps
 // their order. respond stores, turns the steps into bytes and writes them at once. It is called when no request is
-// waiting, when a limit is reached, and by a timer, because a later handler may block. Each operation of the session
-// calls store first. Without a collected append, each response is written when its handler returns.
+// waiting, when a limit is reached, and by a timer, because a later handler may block. Operations of the session
+// call store first, as ordered.go says. Without a collected append, each response is written when its handler returns.
 
 import (
 	"bufio"
@@ -17,6 +17,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/buffer"
@@ -31,6 +32,8 @@ const (
 	stepBytesMax = 1 << 20
 	// holdTime is how long later handlers can delay an append.
 	holdTime = 10 * time.Millisecond
+	// closeTime is how long a client has to take the earlier messages of a connection that is to be closed.
+	closeTime = 2 * time.Second
 )
 
 var errThenPanicked = errors.New("a function passed to AppendThen panicked")
@@ -48,6 +51,11 @@ type pipeline struct {
 	conn Conn
 	ctx  context.Context // of the connection
 
+	outbox outbox
+	// handler is the goroutineID of the running handler. It is 0 between requests, and while that goroutine may call
+	// the functions of AppendThen, which must not touch response.
+	handler atomic.Uint64
+
 	// Owned by the handler's goroutine.
 	response  *bufio.Writer // writes to the pipeline; nil during open
 	holding   bool          // Write adds a step instead of sending
@@ -63,6 +71,7 @@ type pipeline struct {
 	ended      int     // the steps of requests whose handler has returned
 	appends    int     // among steps
 	collected  []Write // not yet given to the broker
+	inProgress []Write // given to the broker, which fills in the results
 	stored     []Write // the results for the first appends of steps
 	timer      *time.Timer
 	timed      bool // the timer is running
@@ -73,13 +82,38 @@ type pipeline struct {
 
 func (p *pipeline) init(conn Conn) {
 	p.conn, p.sending = conn, make(chan struct{}, 1)
-	conn.BeforeOperation(func() {
-		if p.store() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.respondIn(0) // the operation may be a long poll
+	p.outbox.init(conn)
+}
+
+// inHandler reports whether the handler is the caller.
+func (p *pipeline) inHandler() bool {
+	id := p.handler.Load()
+	return id != 0 && id == goroutineID()
+}
+
+// storeNow is store before an operation of the session.
+func (p *pipeline) storeNow() {
+	if p.store() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.respondIn(0) // the operation may be a long poll
+	}
+}
+
+// awaitAppends calls storeNow if the handler is the caller, or if an append that has not ended is to a needed topic.
+func (p *pipeline) awaitAppends(needed func(topic string) bool) {
+	unfinished, wait := false, false
+	p.mu.Lock()
+	for _, writes := range [][]Write{p.inProgress, p.collected} {
+		for i := 0; i < len(writes) && !wait; i++ {
+			unfinished = true
+			wait = (i == 0 || writes[i].Topic != writes[i-1].Topic) && needed(writes[i].Topic)
 		}
-	})
+	}
+	p.mu.Unlock()
+	if wait || unfinished && p.inHandler() {
+		p.storeNow()
+	}
 }
 
 // opened is called when open has returned.
@@ -125,6 +159,7 @@ func (p *pipeline) appendThen(w Write, then func(*bufio.Writer, []Position, erro
 	if p.add(step{then: then}, bytes) {
 		return
 	}
+	defer p.handler.Store(p.handler.Swap(0))
 	p.respond()
 	if !p.hasRoom() { // this request alone is over a limit
 		_ = p.flush(nil) // fails only if the connection has ended
@@ -137,8 +172,14 @@ func (p *pipeline) hasRoom() bool {
 	return len(p.steps) < stepsMax
 }
 
+func (p *pipeline) hasSteps() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.steps) > 0
+}
+
 func (p *pipeline) start(f func(context.Context)) {
-	if p.response == nil {
+	if !p.inHandler() {
 		p.conn.Go(f)
 		return
 	}
@@ -164,9 +205,18 @@ func (p *pipeline) endRequest(frame *buffer.Buffer, turn frontend.Turn) error {
 func (p *pipeline) abort(frame *buffer.Buffer) {
 	defer frame.Release()
 	p.respond()
+	p.finishSending()
 }
 
-// Write takes what the handler flushes. It returns when the connection has written it.
+// finishSending is called before the connection is closed. It does not wait for long, since a client that has stopped
+// reading may be the reason.
+func (p *pipeline) finishSending() {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
+	defer cancel()
+	_ = p.outbox.await(ctx) // the rest is dropped
+}
+
+// Write takes what the handler flushes. It waits for a slow client.
 func (p *pipeline) Write(data []byte) (int, error) {
 	text := data
 	if p.marked {
@@ -184,6 +234,10 @@ func (p *pipeline) Write(data []byte) (int, error) {
 
 // flush sends all steps, those of the running handler included, and then text.
 func (p *pipeline) flush(text []byte) error {
+	if p.streaming && !p.hasSteps() {
+		return p.outbox.put(text)
+	}
+	defer p.handler.Store(p.handler.Swap(0))
 	p.respond()
 	if !p.streaming {
 		if err := p.lockSending(); err != nil {
@@ -195,9 +249,9 @@ func (p *pipeline) flush(text []byte) error {
 	defer p.responding.Unlock()
 	steps, results := p.take(true)
 	if len(steps) == 0 {
-		return p.push(text)
+		return p.outbox.put(text)
 	}
-	if err := p.push(append(render(steps, results), text...)); err != nil {
+	if err := p.outbox.put(append(render(steps, results), text...)); err != nil {
 		return err
 	}
 	p.startAll(steps)
@@ -225,7 +279,7 @@ func (p *pipeline) store() bool {
 	defer p.storing.Unlock()
 	p.mu.Lock()
 	writes := p.collected
-	p.collected = nil
+	p.collected, p.inProgress = nil, writes
 	p.mu.Unlock()
 	if len(writes) == 0 {
 		return false
@@ -236,6 +290,7 @@ func (p *pipeline) store() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.inProgress = nil
 	if len(p.stored) == 0 {
 		p.stored = writes
 	} else {
@@ -298,8 +353,8 @@ func (p *pipeline) respond() {
 	if first == nil {
 		return
 	}
-	reply, written := newReply(text)
-	first.Complete(reply)
+	written := make(chan struct{})
+	first.Complete(frontend.Reply{Parts: [][]byte{p.outbox.precede(text)}, Release: func() { close(written) }})
 	<-written
 	p.startAll(steps)
 }
@@ -358,29 +413,19 @@ func (p *pipeline) send(message []byte) error {
 		return err
 	}
 	defer func() { <-p.sending }()
-	return p.push(message)
+	return p.outbox.put(message)
 }
 
 func (p *pipeline) lockSending() error {
+	select {
+	case p.sending <- struct{}{}: // much cheaper than the select below
+		return nil
+	default:
+	}
 	select {
 	case p.sending <- struct{}{}:
 		return nil
 	case <-p.ctx.Done():
 		return net.ErrClosed
 	}
-}
-
-// push returns when the connection has written text, so that nothing overtakes it.
-func (p *pipeline) push(text []byte) error {
-	reply, written := newReply(text)
-	if !p.conn.Push(reply) {
-		return net.ErrClosed
-	}
-	<-written
-	return nil
-}
-
-func newReply(text []byte) (reply frontend.Reply, written <-chan struct{}) {
-	done := make(chan struct{})
-	return frontend.Reply{Parts: [][]byte{text}, Release: func() { close(done) }}, done
 }

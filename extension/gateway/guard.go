@@ -140,6 +140,8 @@ func (c *guardedConn) PeerCertificate() *x509.Certificate {
 
 func (c *guardedConn) Mute(until time.Time) { c.Conn.(frontend.SecureConn).Mute(until) }
 
+func (c *guardedConn) Ended() bool { return c.Conn.(interface{ Ended() bool }).Ended() }
+
 func (c *guardedConn) Go(f func(context.Context)) { go c.contained(func() { f(c.ctx) })() }
 
 func (c *guardedConn) Turn(onTurn func()) frontend.Turn {

@@ -331,6 +331,9 @@ func (c *connection) startWriter() {
 // Pending implements frontend.Conn.
 func (c *connection) Pending() int { return int(c.pending.Load()) }
 
+// Ended reports whether the connection is closed.
+func (c *connection) Ended() bool { return c.closed.Load() }
+
 // RemoteAddr implements frontend.Conn.
 func (c *connection) RemoteAddr() net.Addr { return c.remote }
 

@@ -72,6 +72,9 @@ type Options struct {
 	// TimeoutsNeedPressure extends the three timeouts above to IdleTimeout unless half of the
 	// connections are in use, accepting fails, or a connection waits for pool memory.
 	TimeoutsNeedPressure bool
+	// WriteTimeoutByProgress counts WriteTimeout from the last byte that the peer took, however long the batch takes, and
+	// never extends it. It is for peers that are sent data without asking.
+	WriteTimeoutByProgress bool
 	// MemoryTimeout replaces FrameTimeout, if it is shorter, for a frame that holds more than
 	// 128 KiB while other connections wait for that memory. A frame that had to wait itself must
 	// resume within a fifth of it. Default 5 s.
@@ -88,6 +91,10 @@ type Options struct {
 	// EarlyPush lets a session push from NewSession on, before its first turn. It costs a silent connection
 	// a second goroutine, and requires that Loops is not set.
 	EarlyPush bool
+
+	// RejectHTTP closes a connection that begins with an HTTP request line; see browser.go. It requires that Loops is not
+	// set, and that sessions are a frontend.Splitter.
+	RejectHTTP bool
 
 	// Loops carry the connections that are light. Default none: every connection has
 	// goroutines of its own from the start. Package loop sets it.

@@ -84,6 +84,8 @@ type reader struct {
 
 	arrival arrival
 
+	requestLine requestLine
+
 	// attempt is readOnce as a func value, made once; its results follow.
 	attempt func(descriptor uintptr) bool
 	count   int
@@ -94,6 +96,9 @@ type reader struct {
 func (r *reader) init(c *connection) {
 	r.connection = c
 	r.readAhead = readAheadBytesMin
+	if c.listener.options.RejectHTTP {
+		r.requestLine.state = inMethod
+	}
 }
 
 // run receives frames until the connection ends and returns the reason, and
@@ -105,6 +110,9 @@ func (r *reader) run() (reason error, polite bool) {
 		return r.connection.ended(r.ending), true
 	}
 	for {
+		if err := r.screen(); err != nil {
+			return r.connection.ended(err), false
+		}
 		if err := r.deliver(); err != nil {
 			return r.connection.ended(err), true
 		}
@@ -133,6 +141,9 @@ func (r *reader) deliver() error {
 				c.partial.ReceivedPart()
 			}
 			return err
+		}
+		if r.requestLine.suspect() { // too long to hold back
+			return errHTTPRequest
 		}
 		r.arrival.stopAwaiting()
 		if err := r.admit(); err != nil {
@@ -276,6 +287,7 @@ func (r *reader) fill() error {
 	if r.count == 0 {
 		return io.EOF
 	}
+	r.requestLine.feed(r.block.Bytes()[r.end : r.end+r.count])
 	r.end += r.count
 	r.adaptReadAhead()
 	r.connection.progress.reads.Add(1)

@@ -34,7 +34,7 @@ type progress struct {
 
 	// seen is owned by the sweep goroutine.
 	seen struct {
-		reads, frames, writes, stalls lastChange
+		reads, frames, writes, stalls, taken lastChange
 	}
 }
 
@@ -83,7 +83,12 @@ func (c *connection) overdue(now time.Time) error {
 		writeTimeout = min(writeTimeout, drainingWriteTimeout)
 	}
 	sinceWrite := p.seen.writes.unchanged(now, writes)
-	if writes%2 == 1 && sinceWrite > writeTimeout {
+	if writes%2 == 1 && options.WriteTimeoutByProgress && !c.draining.Load() {
+		// A blocked write resumes only when much of the socket's buffer is free, so it hides the progress of a slow peer.
+		if stuck := min(sinceWrite, p.seen.taken.unchanged(now, c.bytesTaken())); stuck > options.WriteTimeout {
+			return fmt.Errorf("%w: it has read nothing for %v", ErrSlowReader, stuck.Round(time.Millisecond))
+		}
+	} else if writes%2 == 1 && sinceWrite > writeTimeout {
 		return fmt.Errorf("%w: a batch of replies took %v", ErrSlowReader, sinceWrite)
 	}
 	reads, frames := p.reads.Load(), p.frames.Load()

@@ -56,9 +56,7 @@ func (w *writer) run() {
 	c := w.connection
 	for !c.closed.Load() {
 		if count := w.gather(); count > 0 {
-			if err := w.write(count); err != nil {
-				c.Close(err)
-			}
+			w.write(count)
 			continue
 		}
 		head := c.turns.first()
@@ -70,10 +68,10 @@ func (w *writer) run() {
 			if head.reply.Loan != nil { // gather left it alone
 				w.delivery.beginWrite()
 				err := w.lent.write(w, head)
-				w.finish(1, err)
 				if err != nil {
 					c.Close(err)
 				}
+				w.finish(1, err)
 			}
 			continue
 		}
@@ -140,8 +138,8 @@ func (w *writer) list(parts [][]byte, lent bool) (list [][]byte, count int) {
 	return parts, count
 }
 
-// write writes what gather listed and finishes the count turns.
-func (w *writer) write(count int) error {
+// write writes what gather listed and finishes the count turns. A failure closes the connection before they are released.
+func (w *writer) write(count int) {
 	c := w.connection
 	metrics := c.listener.options.Metrics
 	w.delivery.beginWrite()
@@ -157,8 +155,10 @@ func (w *writer) write(count int) error {
 		}
 	}
 	c.progress.writes.Add(1) // even: done
+	if err != nil {
+		c.Close(err)
+	}
 	w.finish(count, err)
-	return err
 }
 
 // finish counts the first count replies, whether their write succeeded or not, and settles them.

@@ -144,16 +144,45 @@ func TestFraming(t *testing.T) {
 
 func TestFramedRejectsBrowsers(t *testing.T) {
 	t.Parallel()
-	f := start(t, "", extension.Frontend{Name: "ECHO", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: "\n"})})
-	for input, want := range map[string]string{
-		"POST /a?b HTTP/1.1\r\nHost: x\r\n\r\nquit\n": "",
-		"POST /a\nGET / HTTP/1.1\r\nquit\n":           "<POST /a><GET / HTTP/1.1\r>bye",
+	f := start(t, "",
+		extension.Frontend{Name: "ECHO", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: "\n"})},
+		extension.Frontend{Name: "SEMICOLON", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: ";"})},
+		extension.Frontend{Name: "LENGTH", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{LengthBytes: 1})},
+		extension.Frontend{Name: "RAW", Addr: "127.0.0.1:0", Protocol: panicking{}},
+		extension.Frontend{Name: "UPGRADE", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: "\n"}), AllowHTTP: true})
+	const rest = " HTTP/1.1\r\nHost: x\r\n\r\n"
+	for _, row := range [][3]string{
+		{"ECHO", "POST /a?b" + rest + "quit\n", ""},
+		{"ECHO", "POST /a\nGET / HTTP/1.1\r\nquit\n", "<POST /a><GET / HTTP/1.1\r>bye"},
+		{"ECHO", "PUT /" + strings.Repeat("a", 100_000) + "\nquit\n", "<PUT /" + strings.Repeat("a", 100_000) + ">bye"},
+		{"SEMICOLON", "POST /;quit;" + rest, ""},
+		{"SEMICOLON", "GET /;quit;" + strings.Repeat("a", 10_000) + rest, ""}, // takes several reads
+		{"SEMICOLON", "OPTIONS /;quit;" + strings.Repeat("a", 100_000) + rest, ""},
+		{"SEMICOLON", "GET /a;quit;", "<GET /a>bye"},
+		{"SEMICOLON", "PUT a b;quit;", "<PUT a b>bye"},
+		{"LENGTH", "POST /" + rest + strings.Repeat("\x04quit", 30), ""},
+		{"RAW", "POST /" + rest, ""},
+		{"UPGRADE", "GET / HTTP/1.1\r\nquit\n", "<GET / HTTP/1.1\r>bye"},
 	} {
-		conn := f.dial("ECHO")
-		must(io.WriteString(conn, input))
-		if got, _ := io.ReadAll(conn); string(got) != want {
-			t.Errorf("%q: got %q, want %q", input, got, want)
+		conn := f.dial(row[0])
+		_, _ = io.WriteString(conn, row[1]) // fails if the broker hangs up
+		if got, _ := io.ReadAll(conn); string(got) != row[2] {
+			t.Errorf("%s, %.50q: got %.50q, want %.50q", row[0], row[1], got, row[2])
 		}
+	}
+
+	conn := f.dial("SEMICOLON") // a request line with a pause in it
+	exchange(t, conn, "POST /;", "<POST />")
+	must(io.WriteString(conn, rest+";quit;"))
+	if got, _ := io.ReadAll(conn); len(got) > 0 {
+		t.Errorf("the body got %q", got)
+	}
+
+	halfClosed := f.dial("SEMICOLON").(*net.TCPConn)
+	must(io.WriteString(halfClosed, "GET /a;"))
+	check(halfClosed.CloseWrite())
+	if got, _ := io.ReadAll(halfClosed); string(got) != "<GET /a>" {
+		t.Errorf("a client that has finished sending got %q", got)
 	}
 }
 

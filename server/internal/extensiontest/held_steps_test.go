@@ -13,15 +13,22 @@ import (
 	"ringlog/extension"
 )
 
-// serveLines starts a broker with the topic t, and connects to a frontend that calls handle for each line.
-func serveLines(t *testing.T, handle func(ctx context.Context, c *extension.Client, line string, out *bufio.Writer)) (*fixture, net.Conn) {
-	f := start(t, "", extension.Frontend{Name: "HELD", Addr: "127.0.0.1:0", Protocol: extension.Pipelined(
+type lineHandler func(ctx context.Context, c *extension.Client, line string, out *bufio.Writer)
+
+// lines returns the frontend HELD, which calls handle for each line.
+func lines(handle lineHandler) extension.Frontend {
+	return extension.Frontend{Name: "HELD", Addr: "127.0.0.1:0", Protocol: extension.Pipelined(
 		extension.Framing{Delimiter: "\n"}, func(c *extension.Client) extension.Handler {
 			return func(ctx context.Context, line []byte, out *bufio.Writer) error {
 				handle(ctx, c, string(line), out)
 				return nil
 			}
-		})})
+		})}
+}
+
+// serveLines starts a broker with the topic t, and connects to lines(handle).
+func serveLines(t *testing.T, handle lineHandler) (*fixture, net.Conn) {
+	f := start(t, "", lines(handle))
 	check(f.log.CreateTopic(f.ctx, "t", extension.TopicConfig{Partitions: 1}))
 	return f, f.dial("HELD")
 }

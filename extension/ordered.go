@@ -1,0 +1,162 @@
+package extension
+
+// AppendThen and Send return before their work is done. An orderedSession makes later operations wait for that work:
+//
+//	operation                          waits for earlier appends   and for earlier messages
+//	of the handler                     all
+//	a write or login                   all
+//	a read on another goroutine        those to its topics
+//	a long poll on another goroutine   none
+//	Acknowledge, Commit, Trim                                      all
+//
+// A subscription thus goes on while an append waits for an offline partition. A long poll gets the appended records
+// when they arrive.
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net"
+	"slices"
+	"time"
+)
+
+// orderedSession is the Session of a Client.
+type orderedSession struct {
+	Session
+	pipeline *pipeline
+}
+
+var errUnsent = &Error{Code: ErrUnavailable, Message: "the connection ended before earlier messages were written to it", Record: -1}
+
+// afterOwnAppends waits only if the handler calls it.
+func (s orderedSession) afterOwnAppends() {
+	s.pipeline.awaitAppends(func(string) bool { return false })
+}
+
+// beforeRead takes the wait of a read, which makes it a long poll if it is positive.
+func (s orderedSession) beforeRead(topic string, wait time.Duration) {
+	s.pipeline.awaitAppends(func(appended string) bool { return wait <= 0 && appended == topic })
+}
+
+func (s orderedSession) afterMessages(ctx context.Context) error {
+	err := s.pipeline.outbox.await(ctx)
+	if errors.Is(err, net.ErrClosed) {
+		return errUnsent
+	}
+	return err
+}
+
+func (s orderedSession) Login(ctx context.Context, credentials Credentials) error {
+	s.pipeline.storeNow() // earlier writes are those of the earlier user
+	return s.Session.Login(ctx, credentials)
+}
+
+func (s orderedSession) Append(ctx context.Context, topic string, partition int32, records ...Record) ([]Position, error) {
+	s.pipeline.storeNow()
+	return s.Session.Append(ctx, topic, partition, records...)
+}
+
+func (s orderedSession) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
+	s.pipeline.storeNow()
+	return s.Session.CreateTopic(ctx, name, config)
+}
+
+func (s orderedSession) DeleteTopic(ctx context.Context, name string) error {
+	s.pipeline.storeNow()
+	return s.Session.DeleteTopic(ctx, name)
+}
+
+func (s orderedSession) Trim(ctx context.Context, topic string, partition int32, offset int64) (int64, error) {
+	s.beforeRead(topic, 0)
+	if err := s.afterMessages(ctx); err != nil {
+		return 0, err
+	}
+	return s.Session.Trim(ctx, topic, partition, offset)
+}
+
+func (s orderedSession) Read(ctx context.Context, request ReadRequest, use func(Page) error) error {
+	s.beforeRead(request.Topic, request.Wait)
+	return s.Session.Read(ctx, request, use)
+}
+
+func (s orderedSession) Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		s.beforeRead(topic, 0) // an append may create the topic, or move Latest
+		s.Session.Subscribe(ctx, topic, partition, offset)(yield)
+	}
+}
+
+func (s orderedSession) Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error) {
+	s.pipeline.awaitAppends(func(appended string) bool {
+		return wait <= 0 && slices.ContainsFunc(cursors, func(c Cursor) bool { return c.Topic == appended })
+	})
+	return s.Session.Await(ctx, wait, cursors...)
+}
+
+func (s orderedSession) Offsets(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
+	s.beforeRead(topic, 0)
+	return s.Session.Offsets(ctx, topic, partition)
+}
+
+func (s orderedSession) OffsetAt(ctx context.Context, topic string, partition int32, t time.Time) (int64, error) {
+	s.beforeRead(topic, 0)
+	return s.Session.OffsetAt(ctx, topic, partition, t)
+}
+
+func (s orderedSession) Topics(ctx context.Context) ([]string, error) {
+	s.afterOwnAppends()
+	return s.Session.Topics(ctx)
+}
+
+func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partition, error) {
+	s.beforeRead(topic, 0)
+	return s.Session.Partitions(ctx, topic)
+}
+
+func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
+	s.afterOwnAppends()
+	if err := s.afterMessages(ctx); err != nil {
+		return err
+	}
+	return s.Session.Commit(ctx, group, topic, positions...)
+}
+
+func (s orderedSession) Committed(ctx context.Context, group, topic string) ([]Position, error) {
+	s.afterOwnAppends()
+	return s.Session.Committed(ctx, group, topic)
+}
+
+func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error {
+	s.beforeRead(request.Topic, request.Wait)
+	return s.Session.FetchJobs(ctx, request, use)
+}
+
+// Acknowledge releases the jobs to accept if a message was lost, since that may have been one of them.
+func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, acks ...Acknowledgement) ([]error, error) {
+	s.afterOwnAppends()
+	accepts := func(a Acknowledgement) bool { return a.Outcome == Accept }
+	if !slices.ContainsFunc(acks, accepts) {
+		return s.Session.Acknowledge(ctx, group, topic, acks...)
+	}
+	err := s.afterMessages(ctx)
+	if err == nil {
+		return s.Session.Acknowledge(ctx, group, topic, acks...)
+	}
+	if !errors.Is(err, errUnsent) {
+		return nil, err
+	}
+	released := slices.Clone(acks)
+	for i := range released {
+		if accepts(acks[i]) {
+			released[i] = Acknowledgement{Receipt: acks[i].Receipt, Outcome: Release, Reason: errUnsent.Message}
+		}
+	}
+	results, err := s.Session.Acknowledge(ctx, group, topic, released...)
+	for i := range results {
+		if accepts(acks[i]) && results[i] == nil {
+			results[i] = errUnsent
+		}
+	}
+	return results, err
+}

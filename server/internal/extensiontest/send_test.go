@@ -1,0 +1,151 @@
+package extensiontest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/extension"
+	"ringlog/server/servertest"
+)
+
+func TestMessagesKeepTheirOrderAndPrecedeAClose(t *testing.T) {
+	t.Parallel()
+	message := func(i int) string { // some are too large for a batch
+		if i%1000 == 500 {
+			return strings.Repeat("x", 100_000)
+		}
+		return fmt.Sprintln(i)
+	}
+	const count = 20_000
+	var want strings.Builder
+	for i := range count {
+		want.WriteString(message(i))
+	}
+	f, _ := serveLines(t, func(_ context.Context, c *extension.Client, line string, out *bufio.Writer) {
+		if line == "flush" {
+			for i := range count {
+				fmt.Fprint(out, message(i))
+				check(out.Flush())
+			}
+			fmt.Fprint(out, "end")
+			return
+		}
+		c.Go(func(context.Context) {
+			var reused []byte
+			for i := range count {
+				reused = append(reused[:0], message(i)...)
+				check(c.Send(reused))
+			}
+			c.Close(io.EOF)
+		})
+	})
+	exchange(t, f.dial("HELD"), "flush\nflush\n", want.String()+"end"+want.String()+"end")
+	exchange(t, f.dial("HELD"), "send\n", want.String())
+}
+
+// flood sends until the connection ends.
+func flood(c *extension.Client) {
+	for message := make([]byte, 1000); c.Send(message) == nil; {
+	}
+}
+
+func TestUnsentJobIsNotAccepted(t *testing.T) {
+	t.Parallel()
+	outcomes := make(chan string, 1)
+	f := start(t, "ringlog.connections.stall.timeout.ms=1000", lines(func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+		var job extension.Job
+		check(c.FetchJobs(ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}, func(j extension.Job) error {
+			job = j
+			return nil
+		}))
+		flood(c) // the client does not read, so it is closed
+		ctx = context.WithoutCancel(ctx)
+		results, err := c.Acknowledge(ctx, "g", "t", extension.Acknowledgement{Receipt: job.Receipt, Outcome: extension.Accept})
+		_, trimmed := c.Trim(ctx, "t", 0, 1)
+		outcomes <- fmt.Sprint(codeOf(errors.Join(append(results, err)...)), " ", codeOf(c.Commit(ctx, "c", "t", extension.Position{Offset: 1})), " ", codeOf(trimmed))
+	}))
+	must(f.log.Append(f.ctx, "t", 0, extension.Record{}))
+	must(io.WriteString(f.dial("HELD"), "\n"))
+	select {
+	case got := <-outcomes:
+		if got != "unavailable unavailable unavailable" {
+			t.Fatalf("Acknowledge, Commit and Trim: %s", got)
+		}
+	case <-f.ctx.Done():
+		t.Fatal("a client that does not read was not closed")
+	}
+	deliveries := 0
+	check(f.log.FetchJobs(f.ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}, func(job extension.Job) error {
+		deliveries = job.DeliveryCount
+		return nil
+	}))
+	if deliveries != 2 {
+		t.Errorf("the next worker got delivery %d", deliveries)
+	}
+}
+
+func TestGoFromAnyGoroutine(t *testing.T) {
+	t.Parallel()
+	f, conn := serveLines(t, func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+		go c.Go(func(context.Context) {
+			c.Go(func(context.Context) { panic("planted") })
+		})
+		<-ctx.Done() // neither waits for the handler
+	})
+	must(io.WriteString(conn, "\n"))
+	must(io.ReadAll(conn))
+	await(f.ctx, func() bool { return f.metric("kafka_panics_total") == 1 })
+}
+
+func TestReadOnAnotherGoroutineSeesEarlierAppends(t *testing.T) {
+	t.Parallel()
+	_, conn := serveLines(t, func(ctx context.Context, c *extension.Client, _ string, out *bufio.Writer) {
+		c.AppendThen("t", 0, nil, extension.Record{})
+		counted := make(chan int)
+		go func() { counted <- len(readAll(ctx, c, extension.ReadRequest{Topic: "t"})) }()
+		fmt.Fprintln(out, <-counted)
+	})
+	exchange(t, conn, "\n\n", "1\n2\n")
+}
+
+func TestOfflinePartitionStopsNoSubscription(t *testing.T) {
+	t.Parallel()
+	appended := make(chan struct{})
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Frontends: []extension.Frontend{
+		lines(func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+			c.AppendThen("down", 0, writeOutcome, extension.Record{})
+			c.AppendThen("up", 0, func(*bufio.Writer, []extension.Position, error) { close(appended) }, extension.Record{})
+			go c.Go(func(context.Context) { // with the handler's context, as a subscription may have
+				must(c.Topics(ctx))
+				must(c.Partitions(ctx, "other"))
+				must(c.Await(ctx, time.Hour, extension.Cursor{Topic: "up"}))
+				check(c.Read(ctx, extension.ReadRequest{Topic: "up", Wait: time.Hour}, func(page extension.Page) error {
+					return c.Send(page.Records[0].Value)
+				}))
+			})
+		})}})
+	ctx := t.Context()
+	check(cluster.Server(1).Log().CreateTopic(ctx, "down", extension.TopicConfig{Partitions: 1, ReplicationFactor: 1}))
+	stopped := int(must(cluster.Server(1).Log().Partitions(ctx, "down"))[0].Leader)
+	node := cluster.Server(stopped%3 + 1)
+	for _, topic := range []string{"up", "other"} {
+		must(node.Log().Append(ctx, topic, 0, extension.Record{Value: []byte("record")}))
+	}
+	cluster.Stop(stopped)
+	conn := must(net.Dial("tcp", node.FrontendAddr("HELD").String()))
+	defer conn.Close()
+	check(conn.SetDeadline(time.Now().Add(patience)))
+	exchange(t, conn, "\n", "record")
+	select {
+	case <-appended:
+		t.Error("the subscription waited for the appends")
+	default:
+	}
+}
