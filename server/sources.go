@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -22,6 +23,14 @@ type Sources struct {
 	Environment []string
 	// Overrides are "name=value"; later ones win.
 	Overrides []string
+}
+
+// LoadConfig returns the configuration that `ringlog serve` would have in this process, with settings in place of its
+// --set flags. It reads the environment, and its Logger writes to standard error at the configured log-level.
+func LoadConfig(settings ...string) (Config, error) {
+	config, err := Sources{Environment: os.Environ(), Overrides: settings}.Load()
+	config.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: config.LogLevel}))
+	return config, err
 }
 
 // Load returns the validated configuration, with defaults filled in. The error joins all faults.

@@ -21,7 +21,11 @@ func main() {
 }
 
 func run(ctx context.Context, dir, note string, out io.Writer) (err error) {
-	broker, err := server.Start(ctx, server.Config{DataDir: dir, KafkaAddr: "127.0.0.1:0", AdminAddr: server.AdminOff, MemoryBytes: 64 << 20})
+	config, err := server.LoadConfig("data-dir="+dir, "kafka-addr=127.0.0.1:0", "admin-addr=off", "memory=64MiB")
+	if err != nil {
+		return err
+	}
+	broker, err := server.Start(ctx, config)
 	if err != nil {
 		return err
 	}

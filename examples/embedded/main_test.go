@@ -1,8 +1,12 @@
 package main
 
 import (
+	"errors"
+	"io"
 	"strings"
 	"testing"
+
+	"ringlog/extension"
 )
 
 func TestNotesSurviveARestart(t *testing.T) {
@@ -12,5 +16,12 @@ func TestNotesSurviveARestart(t *testing.T) {
 		if err := run(t.Context(), dir, step.note, &out); err != nil || out.String() != step.want {
 			t.Fatalf("got %q, %v; want %q", out.String(), err, step.want)
 		}
+	}
+}
+
+func TestEnvironmentConfiguresTheBroker(t *testing.T) {
+	t.Setenv("KAFKA_AUTO_CREATE_TOPICS_ENABLE", "false")
+	if err := run(t.Context(), t.TempDir(), "note", io.Discard); !errors.Is(err, extension.ErrNotFound) {
+		t.Errorf("got %v, want a missing topic", err)
 	}
 }
