@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +39,9 @@ func dial(t *testing.T, broker *server.Server) link {
 // expect sends commands and compares the replies, in which a space stands for CRLF and an underscore for a space.
 func (l link) expect(commands, want string) {
 	l.t.Helper()
-	io.WriteString(l, commands)
+	if commands != "" {
+		io.WriteString(l, commands)
+	}
 	want = strings.NewReplacer(" ", "\r\n", "_", " ").Replace(want)
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(l, got); string(got) != want {
@@ -78,7 +81,7 @@ func TestLargeReply(t *testing.T) {
 	var entries strings.Builder
 	for i := range count {
 		id := fmt.Sprint(i+1, "-0")
-		c.expect(fmt.Sprintf("*5\r\n$4\r\nXADD\r\n$1\r\ns\r\n$1\r\n*\r\n$1\r\nf\r\n$%d\r\n%s\r\n", len(value), value), fmt.Sprintf("$%d %s ", len(id), id))
+		c.expect(largeAdd(len(value)), fmt.Sprintf("$%d %s ", len(id), id))
 		fmt.Fprintf(&entries, "*2 $%d %s *2 $1 f $%d %s ", len(id), id, len(value), value)
 	}
 	c.expect("XRANGE s - +\n", fmt.Sprintf("*%d %s", count, &entries))
@@ -94,6 +97,79 @@ func TestLogin(t *testing.T) {
 	dial(t, broker).expect("AUTH wrong\n", "-NOAUTH_")
 	dial(t, broker).expect("XADD s * f a\nAUTH "+password+"\nXADD s * f a\n", "-NOAUTH_unauthenticated:_log_in_with_AUTH +OK $3 1-0 ")
 	dial(t, broker).expect("AUTH default "+password+"\nXLEN s\n", "+OK :1 ")
+	dial(t, broker).expect("HELLO 3 AUTH default wrong\n", "-NOAUTH_")
+	dial(t, broker).expect("HELLO 3\nINFO\nMULTI\n", strings.Repeat("-NOAUTH_unauthenticated:_log_in_with_AUTH ", 3))
+	dial(t, broker).expect("HELLO 3 AUTH default "+password+" SETNAME n\nXLEN s\n", "%6 "+greeting(3)+":1 ")
+}
+
+func greeting(version int) string {
+	return fmt.Sprintf("$6 server $7 ringlog $7 version $5 6.2.0 $4 mode $10 standalone $4 role $6 master $2 id :0 $5 proto :%d ", version)
+}
+
+func TestHandshake(t *testing.T) {
+	c := dial(t, start(t, nil))
+	c.expect("HELLO\nCLIENT SETINFO LIB-NAME x\nclient setname n\nXADD s * f a\n", "*12 "+greeting(2)+"+OK +OK $3 1-0 ")
+	c.expect("HELLO 4\nHELLO 3 AUTH x\nXREAD STREAMS s 1\n", "-NOPROTO_unsupported_protocol_version -ERR_syntax_error *-1 ")
+	c.expect("HELLO 3\nHELLO\nXREAD STREAMS s 0\n", "%6 "+greeting(3)+"%6 "+greeting(3)+"%1 $1 s *1 "+first)
+	io.WriteString(c, "XREAD STREAMS s 1\nINFO\nQUIT\n")
+	want := fmt.Sprintf("_\r\n$%d\r\n%s\r\n+OK\r\n", len(info), info)
+	if got, err := io.ReadAll(c); string(got) != want || err != nil {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestTransaction(t *testing.T) {
+	c := dial(t, start(t, nil))
+	c.expect("MULTI\nEXEC\nEXEC\n", "+OK *0 -ERR_EXEC_without_MULTI ")
+	c.expect("MULTI\nXADD s * f x\nDISCARD\nXLEN s\n", "+OK +QUEUED +OK :0 ")
+	c.expect("XADD s * f a\nMULTI\nXADD s * f b value c\nXADD s * f d\nEXEC\n", "$3 1-0 +OK +QUEUED +QUEUED *2 $3 2-0 $3 3-0 ")
+	c.expect("XRANGE s - 2\n", "*2 "+first+second)
+}
+
+func largeAdd(bytes int) string {
+	return fmt.Sprintf("*5\r\n$4\r\nXADD\r\n$1\r\ns\r\n$1\r\n*\r\n$1\r\nf\r\n$%d\r\n%s\r\n", bytes, strings.Repeat("x", bytes))
+}
+
+func TestRejectedTransactionStoresNothing(t *testing.T) {
+	broker := start(t, nil)
+	for _, command := range []string{"XADD t * f a\n", "XADD s 1-0 f a\n", "XADD\n", "XLEN s\n", "ECHO s * f a\n", "MULTI\n", largeAdd(transactionBytesMax)} {
+		c := dial(t, broker)
+		io.WriteString(c, "MULTI\nXADD s * f a\n"+command+"XADD s * f b\nEXEC\nXLEN s\nXLEN t\nQUIT\n")
+		got, _ := io.ReadAll(c)
+		if !regexp.MustCompile(`^\+OK\r\n\+QUEUED\r\n-ERR .*\n\+QUEUED\r\n-EXECABORT .*\n:0\r\n:0\r\n\+OK\r\n$`).Match(got) {
+			t.Errorf("%.40q: got %q", command, got)
+		}
+	}
+}
+
+// The pipelined entries before it must not push a part of the largest transaction into another batch.
+func TestTransactionIsOneBatch(t *testing.T) {
+	broker := start(t, nil)
+	const entry = "XADD s * f a\n"
+	const count = transactionBytesMax / len(entry)
+	c := dial(t, broker)
+	go io.WriteString(c, largeAdd(900_000)+"MULTI\n"+strings.Repeat(entry, count)+"EXEC\n")
+	c.expect("", fmt.Sprintf("$3 1-0 +OK %s*%d $3 2-0 ", strings.Repeat("+QUEUED ", count), count))
+
+	batches := make(batchSizes, count)
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr().String()), kgo.ConsumeTopics("s"), kgo.WithHooks(batches))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer consumer.Close()
+	for read := 0; read <= count; {
+		read += consumer.PollFetches(t.Context()).NumRecords()
+	}
+	if before, size := <-batches, <-batches; before != 1 || size != count {
+		t.Errorf("the batches have %d and %d records, want 1 and %d", before, size, count)
+	}
+}
+
+// batchSizes receives the number of records in each batch that a consumer reads.
+type batchSizes chan int
+
+func (b batchSizes) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32, batch kgo.FetchBatchMetrics) {
+	b <- batch.NumRecords
 }
 
 func TestMalformedCommandGetsAnErrorAfterEarlierReplies(t *testing.T) {

@@ -156,7 +156,7 @@ func xrange(ctx context.Context, client *extension.Client, args [][]byte, out *b
 	}
 	limit := math.MaxInt
 	if len(args) == 5 {
-		if limit, err = strconv.Atoi(string(args[4])); err != nil || !strings.EqualFold(string(args[3]), "COUNT") {
+		if limit, err = strconv.Atoi(string(args[4])); err != nil || !is(args[3], "COUNT") {
 			return errSyntax
 		}
 	}
@@ -182,7 +182,7 @@ type readOptions struct {
 func parseRead(ctx context.Context, session extension.Session, args [][]byte) (o readOptions, err error) {
 	const forever = 100 * 365 * 24 * time.Hour
 	o.limit = math.MaxInt
-	for ; len(args) > 2 && !strings.EqualFold(string(args[0]), "STREAMS"); args = args[2:] {
+	for ; len(args) > 2 && !is(args[0], "STREAMS"); args = args[2:] {
 		n, err := strconv.ParseUint(string(args[1]), 10, 40)
 		switch option := strings.ToUpper(string(args[0])); {
 		case err != nil || option != "COUNT" && option != "BLOCK":
@@ -213,49 +213,66 @@ func parseRead(ctx context.Context, session extension.Session, args [][]byte) (o
 	return o, err
 }
 
-func xread(ctx context.Context, client *extension.Client, args [][]byte, out *bufio.Writer) error {
-	o, err := parseRead(ctx, client, args)
+func (c *connection) xread(ctx context.Context, args [][]byte, out *bufio.Writer) error {
+	o, err := parseRead(ctx, c, args)
 	if err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(o.wait); ; {
 		var ready []span
 		var waiting []extension.Cursor
-		for _, c := range o.cursors {
-			start, end, err := readable(ctx, client, c.Topic)
-			if errors.Is(err, extension.ErrNotFound) || err == nil && c.Offset > end {
+		for _, cursor := range o.cursors {
+			start, end, err := readable(ctx, c, cursor.Topic)
+			if errors.Is(err, extension.ErrNotFound) || err == nil && cursor.Offset > end {
 				continue
 			} else if err != nil {
 				return err
 			}
-			c.Offset = max(c.Offset, start)
-			waiting = append(waiting, c)
-			s := span{c.Topic, c.Offset, end, o.limit}
-			if s.count, err = s.scan(ctx, client, nil); err != nil {
+			cursor.Offset = max(cursor.Offset, start)
+			waiting = append(waiting, cursor)
+			s := span{cursor.Topic, cursor.Offset, end, o.limit}
+			if s.count, err = s.scan(ctx, c, nil); err != nil {
 				return err
 			} else if s.count > 0 {
 				ready = append(ready, s)
 			}
 		}
 		if len(ready) > 0 {
-			out.Write(redcon.AppendArray(nil, len(ready)))
-			for _, s := range ready {
-				out.Write(redcon.AppendBulkString(redcon.AppendArray(nil, 2), s.stream))
-				s.send(ctx, client, out)
-			}
+			c.sendStreams(ctx, ready, out)
 			return nil
 		}
 		wait := time.Until(deadline)
 		if wait <= 0 {
-			out.Write(redcon.AppendArray(nil, -1))
+			c.sendStreams(ctx, nil, out)
 			return nil
 		}
 		if len(waiting) < len(o.cursors) {
 			wait = min(wait, pollTime)
 		}
-		if err := await(ctx, client, wait, waiting); err != nil {
+		if err := await(ctx, c, wait, waiting); err != nil {
 			return err
 		}
+	}
+}
+
+// sendStreams writes the reply to XREAD. It is a map in version 3 of the protocol, and an array of pairs in version 2.
+func (c *connection) sendStreams(ctx context.Context, ready []span, out *bufio.Writer) {
+	switch {
+	case c.resp3 && len(ready) == 0:
+		out.WriteString("_\r\n")
+	case c.resp3:
+		out.Write(appendMap(nil, len(ready)))
+	case len(ready) == 0:
+		out.Write(redcon.AppendArray(nil, -1))
+	default:
+		out.Write(redcon.AppendArray(nil, len(ready)))
+	}
+	for _, s := range ready {
+		if !c.resp3 {
+			out.Write(redcon.AppendArray(nil, 2))
+		}
+		out.Write(redcon.AppendBulkString(nil, s.stream))
+		s.send(ctx, c.Client, out)
 	}
 }
 
