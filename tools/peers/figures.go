@@ -59,7 +59,7 @@ type runFigures struct {
 var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false, "cores": false, "% disk busy": false,
 	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false,
 	"p99.9": false, "max": false, "neighbor MB/s": true, "deleted GB": true, "pauses": false, "pauses on grid": false, "% paused": false,
-	"MB left": false, "device writes/s": false, unfinishedMetric: false}
+	"MB left": false, "device writes/s": false, deliveryCostMetric: false, unfinishedMetric: false}
 
 // set keeps four digits, and ignores a value that is not finite.
 func (r runFigures) set(metric string, value float64) {

@@ -255,6 +255,8 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 		return c.runRedisBenchmark(ctx, s, w)
 	case r.method == workQueue:
 		return e.runQueue(ctx, s, w)
+	case r.method == subscribers:
+		return e.runFanOut(ctx, s, w)
 	case r.method == coldRead:
 		return e.readCold(ctx, r, s, w)
 	case r.method == replay:

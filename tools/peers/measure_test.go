@@ -27,6 +27,8 @@ func TestRowsSelectTheirSystems(t *testing.T) {
 		{"bulk,bulk:bare", "", "two rows"},
 		{"java-1:ringlog+bare", "", "does not support"},
 		{"redis-clients:ringlog", "", "ringlog does not support this row"},
+		{"subscribers-50:ringlog", "", "ringlog does not support this row"},
+		{"ping:ringlog-lines", "", "ringlog-lines does not support this row"},
 		{"ping:redis-fsync", "", "redis-fsync does not support this row"},
 		{"million-java:ringlog-native", "", "ringlog-native does not support this row"},
 		{"java-1:ringlog+jetstream", "", "ProducerPerformance only"},

@@ -44,6 +44,9 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
+		if d.method == subscribers && !strings.Contains(string(files[pagePath]), "Fan-out to subscribers") {
+			continue // the section is published whole or not at all
+		}
 		if f[d.name].Version == "" {
 			t.Errorf("%s has no version", d.name)
 		}
@@ -72,6 +75,7 @@ func omittedLosses(f figures, text string) (omitted []string) {
 		"ringlog-8shards":     "ringlog-1shard",
 		"ringlog-native":      "ringlog kafka kafka-fsync",
 		"ringlog-redis":       "redis-fsync",
+		"ringlog-lines":       "jetstream",
 	}
 	p, lines := &page{figures: f}, strings.Split(text, "\n")
 	for name := range f {
@@ -126,6 +130,8 @@ func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
 				own, other = "store-uring", "pebble"
 			} else if d.method == redisBenchmark {
 				own = "ringlog-redis"
+			} else if d.method == subscribers {
+				own = "ringlog-lines"
 			}
 			low, high := map[string]float64{metric: float64(i + 1)}, map[string]float64{metric: float64(3 * (i + 1))}
 			if higherIsBetter[metric] {

@@ -17,7 +17,7 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 	if err := o.buildRinglog(ctx); err != nil {
 		return err
 	}
-	var kafka, nats, store, redis error
+	var kafka, nats, store, redis, lines error
 	for _, r := range rows {
 		for _, s := range r.systems {
 			if needsJars := o.javaCheck || r.method == javaProducer || s.isKafka(); needsJars && kafka == nil {
@@ -34,7 +34,10 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 	if slices.ContainsFunc(rows, func(r row) bool { return r.method == redisBenchmark }) {
 		redis = o.buildProgram(ctx, redisExample)
 	}
-	failures := errors.Join(kafka, nats, store, redis)
+	if slices.ContainsFunc(rows, func(r row) bool { return r.method == subscribers }) {
+		lines = o.buildProgram(ctx, lineExample)
+	}
+	failures := errors.Join(kafka, nats, store, redis, lines)
 	if failures != nil && !o.prepareOnly {
 		log.Print(failures)
 		return nil

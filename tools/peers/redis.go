@@ -49,16 +49,11 @@ func startRedis(ctx context.Context, c *cluster) error {
 }
 
 func startRedisExample(ctx context.Context, c *cluster) error {
-	program, err := c.options.programPath(redisExample)
-	dataDir := filepath.Join(c.dir, "data")
-	if err := cmp.Or(err, c.placeOnVolume(0, dataDir)); err != nil {
+	program, arguments, err := c.exampleCommand(redisExample)
+	if err != nil {
 		return err
 	}
-	arguments := []string{"-addr", c.address(0), "data-dir=" + dataDir, "kafka-addr=" + c.address(1), "admin-addr=" + c.address(2)}
-	if c.volumeDirs != nil {
-		arguments = append(arguments, "memory="+volumeBrokerMemory, prefault)
-	}
-	return c.spawnRedis(ctx, program, append(arguments, c.options.ringlog.settings...))
+	return c.spawnRedis(ctx, program, arguments)
 }
 
 // spawnRedis starts a server that speaks the Redis protocol on the cluster's first port, and waits until it stores an entry.

@@ -132,3 +132,17 @@ func (b build) startDevCluster(c *cluster, flags []string) error {
 	}
 	return nil
 }
+
+// exampleCommand runs the example in dir with its frontend on the cluster's first port, and Kafka's protocol on the second.
+func (c *cluster) exampleCommand(dir string) (program string, arguments []string, err error) {
+	program, err = c.options.programPath(dir)
+	dataDir := filepath.Join(c.dir, "data")
+	if err := cmp.Or(err, c.placeOnVolume(0, dataDir)); err != nil {
+		return "", nil, err
+	}
+	arguments = []string{"-addr", c.address(0), "data-dir=" + dataDir, "kafka-addr=" + c.address(1), "admin-addr=" + c.address(2)}
+	if c.volumeDirs != nil {
+		arguments = append(arguments, "memory="+volumeBrokerMemory, prefault)
+	}
+	return program, append(arguments, c.options.ringlog.settings...), nil
+}

@@ -136,6 +136,7 @@ func (r row) checkSystems() error {
 			return errors.New("only Ringlog, Kafka, Redis and device run on a volume")
 		case r.method.delegated() && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS(),
 			s.speaksRedis() != (r.method == redisBenchmark), s.usesNativeClient() && !r.method.usesWorkload(),
+			s.speaksLines() != (r.method == subscribers && !s.isJetStream()),
 			r.method == workQueue && (s.usesTLS() || !s.speaksKafka() && !s.isJetStream()):
 			return fmt.Errorf("%s does not support this row", s.name)
 		}
@@ -146,7 +147,7 @@ func (r row) checkSystems() error {
 // systemsOf prefers a row's own list to -systems, and that to the published systems.
 func (o options) systemsOf(w lab.Workload, own string, d definition) ([]system, error) {
 	published := strings.Fields(d.systems)
-	if o.hasBaseline() && len(published) > 0 && !d.method.delegated() && d.method != longRun && d.method != redisBenchmark {
+	if o.hasBaseline() && len(published) > 0 && !d.method.delegated() && d.method != longRun && d.method != redisBenchmark && d.method != subscribers {
 		published = append(published, "baseline")
 	}
 	o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems, strings.Join(published, ","))

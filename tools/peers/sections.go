@@ -57,6 +57,8 @@ const (
 	redisBenchmark
 	// workQueue times workers that drain a backlog of jobs.
 	workQueue
+	// subscribers times the delivery of one publisher's messages to every subscriber.
+	subscribers
 )
 
 const (
@@ -76,6 +78,7 @@ const (
 	streamEntries = "record_bytes=100 batch_bytes=100 partitions=1 warm_up=500ms duration=3s "
 	singleJobs    = "record_bytes=100 batch_bytes=200 partitions=4 duration=2s "
 	batchedJobs   = "record_bytes=100 batch_bytes=16384 partitions=4 duration=2s "
+	liveMessages  = "record_bytes=100 partitions=1 producers=1 depth=256 warm_up=500ms duration=3s "
 
 	defaults          = "ringlog kafka"
 	pinnedDefaults    = "ringlog-pinned kafka-pinned"
@@ -84,6 +87,7 @@ const (
 	withoutKafkaFsync = "ringlog ringlog-written kafka"
 	bothBackends      = "ringlog ringlog-portable"
 	queueServers      = "ringlog kafka jetstream"
+	fanOutServers     = "ringlog-lines jetstream"
 	bothRedisServers  = "ringlog-redis redis-fsync"
 )
 
@@ -96,6 +100,7 @@ var (
 	bothProducers    = []string{"p50", "p99", "neighbor MB/s"}
 	byteRate         = []string{"MB/s", "CPU s/GB"}
 	recordRate       = []string{"k records/s", "CPU s/GB"}
+	deliveryRate     = []string{"k records/s", deliveryCostMetric}
 	appendRate       = []string{"k records/s"}
 	latencyAndWrites = []string{"p50", "p99", "device writes/s"}
 	rateAndWrites    = []string{"k records/s", "device writes/s"}
@@ -181,6 +186,11 @@ var sections = []section{
 	}},
 	{"jetstream", "NATS JetStream", againstJetStream, []definition{
 		{name: "bulk-new", title: "64 KiB batches", shows: byteRate, workload: "bulk", set: "duration=3s", systems: "ringlog jetstream"},
+	}},
+	{"subscribers", "Fan-out to subscribers", betweenFanOuts, []definition{
+		{name: "subscribers-1", title: "1 subscriber", shows: deliveryRate, workload: "bulk", set: liveMessages + "consumers=1", systems: fanOutServers, method: subscribers},
+		{name: "subscribers-50", title: "50 subscribers", shows: deliveryRate, workload: "bulk", set: liveMessages + "consumers=50", systems: fanOutServers, method: subscribers},
+		{name: "subscribers-1000", title: "1,000 subscribers", shows: deliveryRate, workload: "bulk", set: liveMessages + "consumers=1000", systems: fanOutServers, method: subscribers},
 	}},
 	{"redis", "Redis Streams", againstRedis, []definition{
 		{name: "redis-pipelined", title: "One client, pipeline of 64", shows: recordRate, workload: "ping", set: streamEntries + "producers=1 depth=64", systems: bothRedisServers, volume: fastVolume, method: redisBenchmark},

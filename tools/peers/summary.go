@@ -10,7 +10,7 @@ import (
 )
 
 // summaryColumns has the metrics of each column. The last column takes all others, by name.
-var summaryColumns = [][]string{{"MB/s", "k records/s"}, {"p50", "end-to-end p50"}, {"p99", "end-to-end p99"}, {"CPU s/GB"}, nil}
+var summaryColumns = [][]string{{"MB/s", "k records/s"}, {"p50", "end-to-end p50"}, {"p99", "end-to-end p99"}, {"CPU s/GB", deliveryCostMetric}, nil}
 
 // rivalNames has the bases of each section's main comparison, separated by spaces.
 var rivalNames = map[string]string{

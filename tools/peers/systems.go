@@ -48,6 +48,7 @@ var systems = []system{
 	{"jetstream", "jetstream", perf.Written, startJetStream("")},
 	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
 	{"ringlog-redis", "ringlog-redis", perf.Durable, startRedisExample},
+	{"ringlog-lines", "ringlog-lines", perf.Written, startLineExample},
 	{"redis-fsync", "redis", perf.Durable, startRedis},
 	{"bare", "bare", perf.Durable, startBare(perf.Recycled)},
 	{"bare-new", "bare-new", perf.Durable, startBare(perf.Fresh)},
@@ -65,6 +66,7 @@ var pairings = [][2]string{
 	{"ringlog-2shards", "kafka"}, {"ringlog-2shards-tls-durable", "kafka-tls"}, {"ringlog-2shards", "ringlog"}, {"ringlog-2shards-written", "ringlog-written"},
 	{"ringlog-pinned", "kafka-pinned"}, {"ringlog-4shards", "ringlog-1shard"}, {"ringlog-8shards", "ringlog-1shard"},
 	{"ringlog-native", "ringlog"}, {"ringlog-native", "kafka"}, {"ringlog-native", "kafka-fsync"}, {"ringlog-redis", "redis-fsync"},
+	{"ringlog-lines", "jetstream"},
 }
 
 func systemNames() (names []string) {
@@ -110,8 +112,10 @@ func (s system) usesNativeClient() bool { return s.name == "ringlog-native" }
 
 func (s system) speaksRedis() bool { return s.server == "redis" || s.server == "ringlog-redis" }
 
+func (s system) speaksLines() bool { return s.server == "ringlog-lines" }
+
 func (s system) speaksKafka() bool {
-	return !s.isDevice() && !s.speaksRedis() && !strings.HasPrefix(s.server, "bare") && !s.isJetStream()
+	return !s.isDevice() && !s.speaksRedis() && !s.speaksLines() && !strings.HasPrefix(s.server, "bare") && !s.isJetStream()
 }
 
 // fresh systems get a new server for each run, which is not warmed.

@@ -40,6 +40,7 @@ var (
 	}
 	withTLSDefaults  = []column{{"Ringlog, fsync", "ringlog-tls-durable", nil}, {"Kafka, no fsync", "kafka-tls", nil}, {"Ratio", "ringlog-tls-durable", []string{"kafka-tls"}}}
 	againstJetStream = []column{{"Ringlog, fsync", "ringlog", nil}, {"JetStream, no fsync", "jetstream", nil}, {"Ratio", "ringlog", []string{"jetstream"}}}
+	betweenFanOuts   = []column{{"Ringlog", "ringlog-lines", nil}, {"JetStream", "jetstream", nil}, {"Ratio", "ringlog-lines", []string{"jetstream"}}}
 	againstPortable  = []column{{"io_uring", "ringlog", nil}, {"Portable", "ringlog-portable", nil}, {"Ratio", "ringlog", []string{"ringlog-portable"}}}
 	againstQueues    = []column{
 		{"Ringlog, fsync", "ringlog", nil}, {"Kafka, no fsync", "kafka", nil}, {"JetStream, no fsync", "jetstream", nil},

@@ -27,8 +27,11 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 		c.warmedWith = append(c.warmedWith, kind)
 		return err
 	}
-	if r.method == workQueue { // the code of consumers and bulk producers is not measured
-		return once("queue", func() error { return e.warmQueue(ctx, s, c, w) })
+	switch r.method { // the code of consumers and bulk producers is not measured
+	case workQueue:
+		return once("queue", func() error { return e.warmWithReaders(ctx, s, c, w, e.runQueue) })
+	case subscribers:
+		return once("fan-out", func() error { return e.warmWithReaders(ctx, s, c, w, e.runFanOut) })
 	}
 	if err := once("small batches", func() error { return e.warmWithSmallBatches(ctx, s, c) }); err != nil {
 		return err
@@ -47,6 +50,16 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 		return once(w.Protocol, withRow)
 	}
 	return nil
+}
+
+// warmWithReaders repeats a row of workers or subscribers until its rate stops rising.
+func (e *experiment) warmWithReaders(ctx context.Context, s system, c *cluster, w lab.Workload, run func(context.Context, system, lab.Workload) (lab.Result, error)) error {
+	w.Durability, w.Duration.Duration = s.durability, warmStep(s, c)
+	return e.warmUntilFlat(s, c, func() (float64, error) {
+		result, err := run(ctx, s, w)
+		log.Printf("  warming %s with %s: %v", s.name, w.Name, result.Scan)
+		return result.Scan.RecordsPerSecond, err
+	})
 }
 
 // warmFsync runs the code of a durable topic. The device sets its rate, so there is no trend to wait for.

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"sync/atomic"
 	"time"
 
@@ -116,14 +115,4 @@ func drain(ctx context.Context, job *lab.Job, queue queueSystem) (sample lab.Sam
 func jobFlow(jobs int64, jobBytes int, period time.Duration) lab.Flow {
 	rate := float64(jobs) / period.Seconds()
 	return lab.Flow{Totals: lab.Totals{Records: jobs, Bytes: jobs * int64(jobBytes)}, RecordsPerSecond: rate, MBPerSecond: rate * float64(jobBytes) / 1e6}
-}
-
-// warmQueue repeats the row until its rate stops rising.
-func (e *experiment) warmQueue(ctx context.Context, s system, c *cluster, w lab.Workload) error {
-	w.Durability, w.Duration.Duration = s.durability, warmStep(s, c)
-	return e.warmUntilFlat(s, c, func() (float64, error) {
-		result, err := e.runQueue(ctx, s, w)
-		log.Printf("  warming %s with %s: %v", s.name, w.Name, result.Scan)
-		return result.Scan.RecordsPerSecond, err
-	})
 }
