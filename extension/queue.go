@@ -24,6 +24,9 @@ type JobRequest struct {
 	JobsMax int
 	// Wait is how long to wait for the first job.
 	Wait time.Duration
+	// StartAtEnd makes a new queue skip the records that a topic has at the queue's first fetch from it. Only the
+	// queue's first worker chooses, and share.auto.offset.reset takes precedence if it is set on the group.
+	StartAtEnd bool
 }
 
 // Job is a locked record.

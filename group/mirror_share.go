@@ -65,7 +65,7 @@ func (r *MirrorShare) followDefaults(m *Machine, c call, g *shareGroup) {
 	if r.Undecided {
 		defaults = m.newQueueDefaults()
 	}
-	if g.defaults != defaults && g.defaults != meta.QueueDefaultsRinglog {
+	if g.defaults != defaults && !g.defaults.IsRinglog() {
 		g.defaults = defaults
 		g.refresh(c, true)
 	}

@@ -114,10 +114,22 @@ func TestDeadJobsAndDefaultsMatchTheFixture(t *testing.T) {
 	}
 }
 
+// The fixture has the value of a group that starts at the end, in hex. It is never rewritten.
+func TestStartAtTheEndMatchesTheFixture(t *testing.T) {
+	g := shareGroup{epoch: 3, topicsHash: 7, defaults: meta.QueueDefaultsRinglogLatest}
+	written := fmt.Sprintf("%x\n", g.encode())
+	if fixture, err := os.ReadFile("testdata/share-at-end-v0.hex"); err != nil || string(fixture) != written {
+		t.Fatalf("the record differs from the fixture (%v):\n%s", err, written)
+	}
+}
+
 func TestFirstWorkerDecidesTheDefaults(t *testing.T) {
 	type s = successorRig
 	own := func(r s) {
 		r.ask(&ShareHeartbeat{GroupID: "workers", MemberID: "a", Names: []string{"jobs"}, RinglogWorker: true})
+	}
+	atEnd := func(r s) {
+		r.ask(&ShareHeartbeat{GroupID: "workers", MemberID: "a", Names: []string{"jobs"}, RinglogWorker: true, StartAtEnd: true})
 	}
 	reset := func(r s) { r.ask(&AlterShareOffsets{GroupID: "workers", Offsets: []ShareOffset{{Topic: r.id()}}}) }
 	before := meta.FeatureQueueDefaults.Level() - 1
@@ -128,6 +140,8 @@ func TestFirstWorkerDecidesTheDefaults(t *testing.T) {
 	}{
 		"own worker":            {meta.LevelMax, []func(s){own}, meta.QueueDefaultsRinglog},
 		"own worker first":      {meta.LevelMax, []func(s){own, s.leave, s.join}, meta.QueueDefaultsRinglog},
+		"at the end first":      {meta.LevelMax, []func(s){atEnd, s.leave, own}, meta.QueueDefaultsRinglogLatest},
+		"at the end later":      {meta.LevelMax, []func(s){own, s.leave, atEnd}, meta.QueueDefaultsRinglog},
 		"Kafka's client first":  {meta.LevelMax, []func(s){s.join, s.leave, own}, meta.QueueDefaultsKafka},
 		"reset":                 {meta.LevelMax, []func(s){reset}, meta.QueueDefaultsUndecided},
 		"reset, own worker":     {meta.LevelMax, []func(s){reset, own}, meta.QueueDefaultsRinglog},

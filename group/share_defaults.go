@@ -23,6 +23,9 @@ func (g *shareGroup) decideDefaults(c call, r *ShareHeartbeat) {
 		return
 	}
 	g.defaults = meta.QueueDefaultsRinglog
+	if r.StartAtEnd {
+		g.defaults = meta.QueueDefaultsRinglogLatest
+	}
 	for _, s := range g.states {
 		if s.Token != 0 { // a re-drive has made a leader load it, which must now load it again
 			fenced := *s

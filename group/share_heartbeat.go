@@ -23,6 +23,8 @@ type ShareHeartbeat struct {
 	ClientID, ClientHost string
 	// RinglogWorker says that the member is a native, HTTP or command-line worker.
 	RinglogWorker bool
+	// StartAtEnd asks for meta.QueueDefaultsRinglogLatest, if such a worker is the first. The sender checks the feature.
+	StartAtEnd bool
 	// AllPartitions says that the member fetches from one broker at a time, and so can have all partitions of its topics.
 	AllPartitions bool
 }

@@ -60,6 +60,7 @@ const (
 	FeatureDeadList
 	FeatureEndedLogins
 	FeatureSecurityNotes
+	FeatureQueueAtEnd
 	featureCount
 )
 
@@ -141,6 +142,7 @@ var featureTable = [featureCount]struct {
 	FeatureEndedLogins: {"ended-logins", 7, whenFinalized, "Every node closes the connections of a password that the command or the console has replaced"},
 
 	FeatureSecurityNotes: {"security-notes", 7, whenFinalized, "A node detects corruption in its record that only some listeners had a login, or that it was meant to be open"},
+	FeatureQueueAtEnd:    {"queue-at-end", 7, whenFinalized, "A worker of the HTTP frontend or a custom frontend can start a new queue after the existing records"},
 }
 
 // Features returns all features in the order of their levels.

@@ -11,6 +11,9 @@ const (
 	QueueDefaultsUndecided QueueDefaults = 1
 	// QueueDefaultsRinglog is for a queue that a native, HTTP or command-line worker has started.
 	QueueDefaultsRinglog QueueDefaults = 2
+	// QueueDefaultsRinglogLatest is QueueDefaultsRinglog for a queue whose first worker chose to skip the existing records.
+	// It needs FeatureQueueAtEnd.
+	QueueDefaultsRinglogLatest QueueDefaults = 3
 )
 
 // ringlogQueueDefaults has the values in which QueueDefaultsRinglog differs.
@@ -27,14 +30,21 @@ func (q QueueDefaults) String() string {
 		return "undecided"
 	case QueueDefaultsRinglog:
 		return "ringlog"
+	case QueueDefaultsRinglogLatest:
+		return "ringlog-latest"
 	}
 	return "kafka"
+}
+
+// IsRinglog reports whether one of Ringlog's own workers has started the queue.
+func (q QueueDefaults) IsRinglog() bool {
+	return q == QueueDefaultsRinglog || q == QueueDefaultsRinglogLatest
 }
 
 // Key returns key, or a copy of it with the queue's default.
 func (q QueueDefaults) Key(key *ConfigKey) *ConfigKey {
 	value, differs := ringlogQueueDefaults[key]
-	if !differs || q != QueueDefaultsRinglog {
+	if !differs || !q.IsRinglog() || key == ShareOffsetReset && q == QueueDefaultsRinglogLatest {
 		return key
 	}
 	own := *key

@@ -43,17 +43,20 @@ func (s *session) worker(groupID, name string) (worker, *broker.Topic, error) {
 	return worker{groupID, topic.ID, s.security.Principal()}, topic, nil
 }
 
-type joinRequest struct{ Group, Topic string }
+type joinRequest struct {
+	Group, Topic string
+	StartAtEnd   bool `json:",omitempty"` // needs meta.FeatureQueueAtEnd
+}
 
 type membership struct{ Epoch, IntervalMillis int32 }
 
 // join creates the group or keeps its proxy member alive, which blocks resets and deletion as any worker does.
-func (g *Gateway) join(ctx context.Context, groupID, topic string) (membership, error) {
+func (g *Gateway) join(ctx context.Context, request joinRequest) (membership, error) {
 	var response message[membership]
 	err := g.retry(ctx, func() error {
-		coordinator, err := g.Broker.FindGroupCoordinator(ctx, groupID)
+		coordinator, err := g.Broker.FindGroupCoordinator(ctx, request.Group)
 		if err == nil {
-			response, err = g.calls.join.call(ctx, coordinator.ID, message[joinRequest]{Body: joinRequest{groupID, topic}})
+			response, err = g.calls.join.call(ctx, coordinator.ID, message[joinRequest]{Body: request})
 		}
 		return err
 	})
@@ -64,7 +67,7 @@ func (g *Gateway) serveJoin(ctx context.Context, request message[joinRequest]) (
 	q := request.Body
 	joined, err := g.Broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
 		GroupID: q.Group, MemberID: share.ProxyMemberPrefix + q.Topic, Epoch: group.JoinEpoch, Names: []string{q.Topic}, ClientID: "http",
-		RinglogWorker: true,
+		RinglogWorker: true, StartAtEnd: q.StartAtEnd,
 	})
 	if err != nil {
 		return response, queueError(err)

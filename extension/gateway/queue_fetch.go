@@ -15,6 +15,7 @@ import (
 	"ringlog/frontend/security"
 	"ringlog/group/share"
 	"ringlog/internal/base/apistats"
+	"ringlog/meta"
 )
 
 const (
@@ -63,6 +64,9 @@ func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use fun
 		if r.JobsMax < 1 || r.JobsMax > jobsMax {
 			return fail(extension.ErrInvalid, "a fetch takes 1 to %d jobs, not %d", jobsMax, r.JobsMax)
 		}
+		if image := s.g.Broker.Image(); r.StartAtEnd && !image.Finalized(meta.FeatureQueueAtEnd) {
+			return fail(extension.ErrInvalid, "cannot start a queue at the end: %s", image.Explain(meta.FeatureQueueAtEnd))
+		}
 		if d.topic, d.locked, err = s.lockJobs(ctx, r); err == nil { // access may have been revoked during the wait
 			_, _, err = s.worker(r.Group, r.Topic)
 		}
@@ -99,7 +103,7 @@ func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *
 		}
 		if err == nil && time.Now().After(rejoin) {
 			var m membership
-			m, err = s.g.join(ctx, r.Group, r.Topic)
+			m, err = s.g.join(ctx, joinRequest{r.Group, r.Topic, r.StartAtEnd})
 			request.Epoch, rejoin = m.Epoch, time.Now().Add(time.Duration(m.IntervalMillis)*time.Millisecond)
 		}
 		if err != nil {

@@ -16,7 +16,7 @@ func TestStoppingLeaderServesNoWatch(t *testing.T) {
 		brokertest.CreateTopic(t, b, "orders", 1, nil)
 		g := New(Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
 		defer g.Close()
-		member, err := g.join(t.Context(), "g", "orders")
+		member, err := g.join(t.Context(), joinRequest{Group: "g", Topic: "orders"})
 		mustSucceed(t, err)
 		topic, _ := b.Image().Topic("orders")
 		request := lockRequest{Worker: worker{Group: "g", Topic: topic.ID}, Epoch: member.Epoch, Partitions: []int32{0}, Wait: watchTime, Watch: true}

@@ -57,7 +57,7 @@ var routes = []route{
 	{"GET", partitionPath + "/tail", []string{"offset", "isolation", "encoding"}, (*exchange).tail},
 	{"GET", "/v1/groups/{group}/topics/{topic}/offsets", nil, (*exchange).committed},
 	{"POST", "/v1/groups/{group}/topics/{topic}/offsets", nil, (*exchange).commit},
-	{"POST", queuePath + "/fetch", []string{"encoding", "max_wait_ms", "max_records"}, (*exchange).fetchJobs},
+	{"POST", queuePath + "/fetch", []string{"encoding", "max_wait_ms", "max_records", "start"}, (*exchange).fetchJobs},
 	{"POST", queuePath + "/renew", nil, (*exchange).renewJobs},
 	{"POST", queuePath + "/acknowledge", nil, (*exchange).acknowledgeJobs},
 }

@@ -25,7 +25,8 @@ const (
 // reading is a parsed read request.
 type reading struct {
 	extension.ReadRequest
-	binary bool
+	binary     bool
+	startAtEnd bool // of a new queue
 }
 
 func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
@@ -67,6 +68,7 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 	}
 	r.BytesMax, r.RecordsMax = int(optional("max_bytes", 1, math.MaxInt32, 0)), int(optional("max_records", 1, math.MaxInt32, 0))
 	r.Uncommitted, r.binary = chosen("isolation", "read_committed", "read_uncommitted"), chosen("encoding", "text", "base64")
+	r.startAtEnd = chosen("start", "earliest", "latest")
 	return r, err
 }
 

@@ -132,6 +132,7 @@ paths:
         - $ref: "#/components/parameters/encoding"
         - {name: max_wait_ms, in: query, description: How long to wait for the first job, schema: {type: integer, minimum: 0, maximum: 300000, default: 0}}
         - {name: max_records, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1}}
+        - {name: start, in: query, description: Where the queue starts if this is its first worker, schema: {type: string, enum: [earliest, latest], default: earliest}}
       responses:
         "200": {description: "The jobs, which may be none", content: {application/json: {schema: {$ref: "#/components/schemas/Jobs"}}}}
         default: {$ref: "#/components/responses/Error"}

@@ -43,7 +43,7 @@ func (x *exchange) fetchJobs() error {
 	x.w.Header().Set("Content-Type", jsonType+withCharset)
 	e, separator, unreadable := encoder{write: x.write, binary: r.binary}, "", []jobResult{}
 	e.raw(`{"jobs":[`) // stays in the buffer until there is a job
-	request := extension.JobRequest{Group: x.r.PathValue("group"), Topic: r.Topic, JobsMax: cmp.Or(r.RecordsMax, 1), Wait: r.Wait}
+	request := extension.JobRequest{Group: x.r.PathValue("group"), Topic: r.Topic, JobsMax: cmp.Or(r.RecordsMax, 1), Wait: r.Wait, StartAtEnd: r.startAtEnd}
 	var unsent []extension.Acknowledgement
 	err = x.session.FetchJobs(x.ctx, request, func(job extension.Job) error {
 		unsent = append(unsent, extension.Acknowledgement{Receipt: job.Receipt, Outcome: extension.Postpone})

@@ -6,15 +6,19 @@ import (
 	"ringlog/meta"
 )
 
-// groupConfigs has a group's effective settings under both kinds of defaults. Which of them holds is known to the
+// groupConfigs has a group's effective settings under each kind of defaults. Which of them holds is known to the
 // coordinator, and to each share-partition from its load.
-type groupConfigs struct{ kafka, ringlog meta.ShareGroupConfig }
+type groupConfigs struct{ kafka, ringlog, ringlogLatest meta.ShareGroupConfig }
 
 // configure reads the group's settings. REQUIRES: shares.mu is held.
 func (g *shareGroup) configure() {
 	image, defaults := g.shares.View()
 	set := image.GroupConfigs(g.id)
-	configs := groupConfigs{defaults.Queue(set, meta.QueueDefaultsKafka), defaults.Queue(set, meta.QueueDefaultsRinglog)}
+	configs := groupConfigs{
+		kafka:         defaults.Queue(set, meta.QueueDefaultsKafka),
+		ringlog:       defaults.Queue(set, meta.QueueDefaultsRinglog),
+		ringlogLatest: defaults.Queue(set, meta.QueueDefaultsRinglogLatest),
+	}
 	if before := g.configs.Load(); before == nil || *before != configs {
 		g.configs.Store(&configs)
 	}
@@ -23,8 +27,11 @@ func (g *shareGroup) configure() {
 // config returns the same pointer until the group's settings change.
 func (g *shareGroup) config(defaults meta.QueueDefaults) *meta.ShareGroupConfig {
 	configs := g.configs.Load()
-	if defaults == meta.QueueDefaultsRinglog {
+	switch defaults {
+	case meta.QueueDefaultsRinglog:
 		return &configs.ringlog
+	case meta.QueueDefaultsRinglogLatest:
+		return &configs.ringlogLatest
 	}
 	return &configs.kafka
 }

@@ -149,3 +149,25 @@ func TestOfflinePartitionStopsNoSubscription(t *testing.T) {
 	default:
 	}
 }
+
+func TestQueueStartsAtTheEnd(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	fetch := func(group string, atEnd bool, wait time.Duration) (offsets []int64) {
+		check(f.log.FetchJobs(f.ctx, extension.JobRequest{Group: group, Topic: "jobs", JobsMax: 1, Wait: wait, StartAtEnd: atEnd}, func(job extension.Job) error {
+			offsets = append(offsets, job.Offset)
+			return nil
+		}))
+		return offsets
+	}
+	must(f.log.Append(f.ctx, "jobs", 0, extension.Record{}, extension.Record{}))
+	got := fmt.Sprint(fetch("new", true, 0), fetch("old", false, patience))
+	f.expect(`200 {"jobs":[]`, queue+"fetch?start=latest&max_wait_ms=0", "")
+	f.expect(failure(400, "invalid"), queue+"fetch?start=7", "")
+	must(f.log.Append(f.ctx, "jobs", 0, extension.Record{}))
+	// Only the first worker chooses.
+	got += fmt.Sprint(fetch("new", false, patience), fetch("old", true, patience), fetch("workers", false, patience))
+	if want := "[] [0][2] [1] [2]"; got != want {
+		t.Errorf("got offsets %s, want %s", got, want)
+	}
+}
