@@ -14,6 +14,9 @@ import (
 // It embeds a *meta.Topic. Its field Config, a meta.TopicConfig, is what holds for the topic, set on it or by default.
 type Topic = node.Topic
 
+// PartitionCounters are the metrics of a partition on this broker.
+type PartitionCounters = node.PartitionCounters
+
 // Topic returns the topic of that name, or ErrUnknownTopic. name may be part of a
 // request: it is not kept, and the call does not allocate.
 func (b *Broker) Topic(name []byte) (*Topic, error) {

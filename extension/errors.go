@@ -32,6 +32,9 @@ type Error struct {
 	Record int
 	// RetryAfter is when the quota allows the next operation, with ErrThrottled.
 	RetryAfter time.Duration
+	// Resume is set with ErrOutOfRange if records before the cursor were replaced; see [Lineage]. Reading from there
+	// skips none of the new records, but may repeat old ones.
+	Resume *Cursor `json:",omitempty"`
 }
 
 // Error returns the code and the message.

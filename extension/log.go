@@ -26,10 +26,14 @@ type Log interface {
 	// memory until use returns. The records belong to the caller.
 	Read(ctx context.Context, request ReadRequest, use func(Page) error) error
 	// Subscribe yields the committed records of a partition from offset on, and waits for new ones. It waits
-	// out quotas, and ends after yielding any other error.
+	// out quotas, and ends after yielding any other error. It is Follow with one cursor.
 	Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[Record, error]
+	// Follow returns a subscription to a set or a pattern of topics. Its start is fixed when Follow returns, so a
+	// frontend can confirm it before it ranges over the records.
+	Follow(ctx context.Context, selection Selection) (Subscription, error)
 	// Await waits until one of up to 1,000 partitions has a committed record at or after its cursor, and returns the
 	// index of such a cursor. It returns -1 if there is none after wait. It needs Read on each topic.
+	// It waits for a missing topic to be created, unless the cursor has a Lineage.
 	Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error)
 
 	// Offsets returns the offsets between which lie all records of a partition that are committed at the time of the
@@ -96,6 +100,8 @@ type Cursor struct {
 	Topic     string
 	Partition int32
 	Offset    int64
+	// Lineage is that of the page whose Next is Offset.
+	Lineage Lineage
 }
 
 // ReadRequest selects records of one partition.
@@ -114,6 +120,8 @@ type ReadRequest struct {
 	RecordsMax int
 	// Uncommitted includes the records of open and aborted transactions.
 	Uncommitted bool
+	// Lineage is that of the page whose Next is Offset.
+	Lineage Lineage
 }
 
 // Page is the result of a read. Records may be empty.
@@ -123,6 +131,16 @@ type Page struct {
 	Next int64
 	// Start and HighWatermark are the ends of the partition.
 	Start, HighWatermark int64
+	// Topic and Partition say where the records are from.
+	Topic     string
+	Partition int32
+	// Lineage belongs to Next. Pass it on with the next read.
+	Lineage Lineage
+}
+
+// Cursor returns the place after the page.
+func (p Page) Cursor() Cursor {
+	return Cursor{Topic: p.Topic, Partition: p.Partition, Offset: p.Next, Lineage: p.Lineage}
 }
 
 // TopicConfig describes a new topic. Zero values mean the broker's defaults.

@@ -48,6 +48,15 @@ func TestSession(t *testing.T) {
 	expect(`1 "again"`)
 	send("PUT notes live\n")
 	expect(`2 "live"`)
+
+	tailed := tail
+	tail = bufio.NewReader(send("FOLLOW [\nFOLLOW note*\n"))
+	expect("ERR syntax error in pattern")
+	expect("OK\n")
+	send("PUT other unseen\nPUT notebook later\n")
+	expect(`notebook 0 0 "later"`)
+
+	tail = tailed
 	go broker.Shutdown(context.Background())
 	expect("ERR unavailable")
 }

@@ -1,8 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker"
 	"ringlog/broker/admission"
@@ -11,32 +15,31 @@ import (
 	"ringlog/meta"
 )
 
-const (
-	cursorsMax = 1000
-	// cursorsAtOnce is how many reads any wait may have in progress. Each takes a goroutine.
-	cursorsAtOnce = 16
-	// extraCursorsMax bounds the further reads of all waits together.
-	extraCursorsMax = 8192
-)
+const cursorsMax = 1000
 
 // Await implements extension.Log.
 func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...extension.Cursor) (int, error) {
 	ready := -1
 	wait = min(max(wait, 0), readWaitMax)
-	err := s.do(ctx, apistats.Fetch, wait+operationTimeout, func(ctx context.Context) error {
-		topics, err := s.cursorTopics(cursors)
-		if err != nil {
-			return err
+	err := s.do(ctx, apistats.Fetch, wait+operationTimeout, func(ctx context.Context) (err error) {
+		if len(cursors) < 1 || len(cursors) > cursorsMax {
+			return fail(extension.ErrInvalid, "a wait takes 1 to %d partitions, not %d", cursorsMax, len(cursors))
 		}
 		ctx, cancel := s.g.untilDrained(ctx)
 		defer cancel()
-		// The first pass does not wait, so it also serves a client that has finished sending.
-		if ready, err = s.scanCursors(ctx, topics, cursors); ready >= 0 || err != nil || wait == 0 {
-			return err
-		}
+		w := &cursorWait{session: s, cursors: cursors, topics: make([]*broker.Topic, len(cursors)), missed: make([]bool, len(cursors))}
 		waiting, stop := s.untilInputEnds(ctx)
 		defer stop()
-		if ready, err = s.waitAtCursors(waiting, wait, topics, cursors); err != nil && s.inputEnded() {
+		waiting, expire := context.WithTimeout(waiting, wait)
+		defer expire()
+		for ready < 0 && err == nil && waiting.Err() == nil {
+			ready, err = w.watch(waiting)
+		}
+		if ready >= 0 || err != nil && waiting.Err() == nil {
+			return err
+		}
+		// A watch may not have reported yet, so only the leaders can tell that there is no record.
+		if ready, err = w.scan(ctx); ready < 0 && err == nil && wait > 0 && s.inputEnded() {
 			return errInputEnded
 		}
 		return err
@@ -44,90 +47,129 @@ func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...exte
 	return ready, err
 }
 
-// cursorTopics checks the cursors and returns the topic of each.
-func (s *session) cursorTopics(cursors []extension.Cursor) (topics []*broker.Topic, err error) {
-	if len(cursors) < 1 || len(cursors) > cursorsMax {
-		return nil, fail(extension.ErrInvalid, "a wait takes 1 to %d partitions, not %d", cursorsMax, len(cursors))
-	}
-	for _, c := range cursors {
-		topic, err := s.topic(meta.OpRead, c.Topic)
-		if err != nil {
-			return nil, err
-		}
-		if err := checkPartition(topic, c.Partition); err != nil {
-			return nil, err
-		}
-		if c.Offset < 0 && c.Offset != extension.Earliest {
-			return nil, fail(extension.ErrInvalid, "cannot wait at offset %d of %s-%d: give an offset or Earliest", c.Offset, c.Topic, c.Partition)
-		}
-		topics = append(topics, topic)
-	}
-	return topics, nil
+// cursorWait is one call of Await.
+type cursorWait struct {
+	session *session
+	cursors []extension.Cursor
+	// topics has nil for a missing topic, and missed is set if the topic has been missing at any time.
+	topics []*broker.Topic
+	missed []bool
 }
 
-// waitAtCursors waits at each cursor if the gateway has room for that many reads, and otherwise polls.
-func (s *session) waitAtCursors(ctx context.Context, wait time.Duration, topics []*broker.Topic, cursors []extension.Cursor) (int, error) {
-	if extra := int64(max(len(cursors)-cursorsAtOnce, 0)); s.g.extraCursors.TryAcquire(extra) {
-		defer s.g.extraCursors.Release(extra)
-		return s.firstReady(ctx, wait, topics, cursors)
+// resolve checks the login and the cursors, and looks up their topics.
+func (w *cursorWait) resolve() error {
+	if err := w.session.admit(); err != nil {
+		return err
 	}
-	for deadline := time.Now().Add(wait); time.Now().Before(deadline); {
-		if err := s.g.sleep(ctx, min(pollPause, time.Until(deadline))); err != nil {
-			return -1, err
-		}
-		if ready, err := s.scanCursors(ctx, topics, cursors); ready >= 0 || err != nil {
-			return ready, err
+	for i := range w.cursors {
+		if err := w.resolveCursor(i); err != nil {
+			return err
 		}
 	}
-	return -1, nil
+	return nil
 }
 
-// scanCursors is firstReady without a wait, for a few cursors at a time.
-func (s *session) scanCursors(ctx context.Context, topics []*broker.Topic, cursors []extension.Cursor) (int, error) {
-	for from := 0; from < len(cursors); from += cursorsAtOnce {
-		to := min(from+cursorsAtOnce, len(cursors))
-		ready, err := s.firstReady(ctx, 0, topics[from:to], cursors[from:to])
-		if err != nil {
-			return -1, err
-		}
-		if ready >= 0 {
-			return from + ready, nil
-		}
+func (w *cursorWait) resolveCursor(i int) error {
+	c := w.cursors[i]
+	topic, err := w.session.topic(meta.OpRead, c.Topic)
+	missing := errors.Is(err, extension.ErrNotFound) && c.Lineage.TopicID == ""
+	switch {
+	case err != nil && !missing:
+		return err
+	case c.Offset < 0 && c.Offset != extension.Earliest:
+		return fail(extension.ErrInvalid, "cannot wait at offset %d of %s-%d: give an offset or Earliest", c.Offset, c.Topic, c.Partition)
+	case missing:
+		w.topics[i], w.missed[i] = nil, true
+		return nil
+	case c.Offset > 0 && (w.missed[i] || w.topics[i] != nil && w.topics[i].ID != topic.ID):
+		return errRecreated(topic, c.Partition)
 	}
-	return -1, nil
+	w.topics[i] = topic
+	return cmp.Or(checkTopicID(topic, c), checkPartition(topic, c.Partition))
 }
 
-// firstReady reads one record at each cursor concurrently, and ends at the first that it finds or the first error.
-// Reading is what tells a record from an aborted one or a transaction marker.
-func (s *session) firstReady(ctx context.Context, wait time.Duration, topics []*broker.Topic, cursors []extension.Cursor) (ready int, err error) {
-	type outcome struct {
-		index int
-		found bool
-		err   error
+// watch waits at the hub. It returns -1 when the cursors must be checked again, or ctx has ended.
+func (w *cursorWait) watch(ctx context.Context) (int, error) {
+	_, version, replaced := w.session.g.watchCatalog()
+	if err := w.resolve(); err != nil {
+		return -1, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	outcomes := make(chan outcome, len(cursors))
-	for i, c := range cursors {
-		go func() {
+	r := w.session.g.hub.newReader()
+	seats, indexes := make([]*seat, 0, len(w.cursors)), make(map[*seat]int, len(w.cursors))
+	for i, c := range w.cursors {
+		if w.topics[i] != nil {
+			s := w.session.newSeat(w.topics[i].Topic, c.Partition, startOf(c), false)
+			s.loadBytes = loadBytesMin
+			seats, indexes[s] = append(seats, s), i
+			r.add(s)
+		}
+	}
+	defer r.remove(seats...)
+	check := time.NewTicker(fetchWaitMax)
+	defer check.Stop()
+	for {
+		for s := r.next(); s != nil; s = r.next() {
+			c, _, err := r.records(ctx, s)
+			if c == nil && err == nil {
+				continue
+			}
+			i := indexes[s]
+			if err := cmp.Or(w.session.admit(), w.resolveCursor(i)); err != nil || w.topics[i] == nil || w.topics[i].ID != s.feed.topic {
+				return -1, err
+			}
+			if err != nil {
+				return -1, err
+			}
+			return i, nil
+		}
+		select {
+		case <-r.woken:
+		case <-ctx.Done():
+			return -1, nil
+		case <-check.C:
+			if err := w.session.admit(); err != nil {
+				return -1, err
+			}
+		case <-replaced:
+			var now uint64
+			if _, now, replaced = w.session.g.watchCatalog(); now != version {
+				return -1, nil
+			}
+		}
+	}
+}
+
+// foundAt ends a scan.
+type foundAt int
+
+func (foundAt) Error() string { return "gateway: found a record" }
+
+// scan reads one record at each cursor, without a wait. Reading is what tells a record from an aborted one or a marker.
+func (w *cursorWait) scan(ctx context.Context) (int, error) {
+	if err := cmp.Or(context.Cause(ctx), w.resolve()); err != nil {
+		return -1, err
+	}
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(leaderCallsMax)
+	for i, c := range w.cursors {
+		topic, at := w.topics[i], startOf(c)
+		if topic == nil || ctx.Err() != nil {
+			continue
+		}
+		reads.Go(func() error {
 			var holding admission.Holding
-			request := fetchRequest{Topic: topics[i].ID, Partition: c.Partition, Offset: c.Offset, Wait: wait, BytesMax: 1, Probe: s.conn != nil}
-			page, err := s.readPage(ctx, topics[i], request, pageLimits{1, 1}, &holding, func(int) error { return nil })
-			s.g.Memory.Give(&holding)
-			outcomes <- outcome{i, len(page.Records) > 0, err}
-		}()
+			defer w.session.g.Memory.Give(&holding)
+			request := fetchRequest{Topic: topic.ID, Partition: c.Partition, Offset: at.offset, Epoch: at.epoch, BytesMax: 1, Probe: w.session.conn != nil}
+			page, err := w.session.readPage(ctx, topic, request, pageLimits{bytesMax: 1, recordsMax: 1}, &holding, func(int) error { return nil })
+			if len(page.Records) > 0 {
+				return foundAt(i)
+			}
+			return err
+		})
 	}
-	ready = -1
-	for range cursors { // no read outlives the operation
-		switch o := <-outcomes; {
-		case ready >= 0 || err != nil:
-		case o.err != nil:
-			err = o.err
-			cancel()
-		case o.found:
-			ready = o.index
-			cancel()
-		}
+	err := reads.Wait()
+	if i, found := errors.AsType[foundAt](err); found {
+		return int(i), nil
 	}
-	return ready, err
+	return -1, err
 }

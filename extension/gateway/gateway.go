@@ -18,8 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"ringlog/broker"
 	"ringlog/broker/admission"
 	"ringlog/extension"
@@ -57,8 +55,8 @@ type Gateway struct {
 	jobLines   jobLines
 	largeReads slots         // see holdPage
 	rotation   atomic.Uint32 // chooses partitions for records without a key
-
-	extraCursors *semaphore.Weighted // see waitAtCursors
+	hub        hub
+	catalog    catalog
 
 	draining, closing context.Context
 	drain, close      context.CancelFunc
@@ -69,7 +67,7 @@ type Gateway struct {
 // New returns a gateway to a started broker.
 func New(o Options) *Gateway {
 	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval), largeReads: make(slots, 1)}
-	g.extraCursors = semaphore.NewWeighted(extraCursorsMax)
+	g.hub.init(g)
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
 	g.leases.granted = map[string]*lease{}

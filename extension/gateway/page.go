@@ -19,7 +19,13 @@ const (
 type abortedTransaction struct{ ProducerID, FirstOffset int64 }
 
 // pageLimits bound a page beyond its first record. recordsMax may be 0.
-type pageLimits struct{ bytesMax, recordsMax int }
+type pageLimits struct {
+	bytesMax, recordsMax int
+	// oneEpoch ends the page before a batch of another leader epoch.
+	oneEpoch bool
+	// probeOnly makes a read fail with errBacklog instead of fetching what a probe has withheld.
+	probeOnly bool
+}
 
 // pageDecoder decodes one fetch. It charges each record to request memory before it allocates it, and never waits for
 // that memory.
@@ -34,12 +40,15 @@ type pageDecoder struct {
 	payload, fetched, decoded, overhead int
 	// needed is the request memory for lack of which the page ends, or 0.
 	needed int
+	// epoch is the extension.Lineage.Epoch that follows the current batch.
+	epoch int32
 }
 
 // decode fills the page with the visible records of a fetch.
 func (d *pageDecoder) decode(response message[fetchResult]) error {
 	result := &response.Body
 	d.page = extension.Page{Next: result.Offset, Start: result.Start, HighWatermark: result.HighWatermark}
+	d.page.Lineage.Epoch = result.Epoch
 	batches, err := splitBatches(response.batches)
 	if err != nil {
 		return err
@@ -51,14 +60,25 @@ func (d *pageDecoder) decode(response message[fetchResult]) error {
 		if err := batch.Check(); err != nil {
 			return err
 		}
+		d.epoch = batch.LeaderEpoch() + 1
+		if d.oneEpoch && len(d.page.Records) > 0 && d.epoch != d.page.Lineage.Epoch {
+			return nil
+		}
 		if !result.aborts(batch) && !batch.Control() {
 			if complete, err := d.addBatch(batch); !complete {
 				return err
 			}
 		}
-		d.page.Next = max(d.page.Next, batch.LastOffset()+1)
+		d.advance(batch.LastOffset() + 1)
 	}
 	return nil
+}
+
+// advance moves the end of the page forward to an offset in or just after the current batch.
+func (d *pageDecoder) advance(next int64) {
+	if next > d.page.Next {
+		d.page.Next, d.page.Lineage.Epoch = next, d.epoch
+	}
 }
 
 func (d *pageDecoder) addBatch(batch record.Batch) (complete bool, err error) {
@@ -76,7 +96,8 @@ func (d *pageDecoder) addBatch(batch record.Batch) (complete bool, err error) {
 			return reader.Err() == nil, reader.Err()
 		case stored.Offset < d.page.Next:
 		case encoded > inflatedMax:
-			d.page.Next, d.needed = stored.Offset, inflatedFactor*encoded
+			d.advance(stored.Offset)
+			d.needed = inflatedFactor * encoded
 			return false, nil
 		case !d.add(stored, encoded, compressed):
 			return false, nil
@@ -94,11 +115,12 @@ func (d *pageDecoder) add(stored *record.Record, encoded int, compressed bool) b
 		copied = encoded
 	}
 	if !d.charge(overhead + copied) {
-		d.page.Next = stored.Offset
+		d.advance(stored.Offset)
 		return false
 	}
 	d.payload, d.overhead = d.payload+encoded, d.overhead+overhead
-	d.page.Records, d.page.Next = append(d.page.Records, ownRecord(stored, copied)), stored.Offset+1
+	d.page.Records = append(d.page.Records, ownRecord(stored, copied))
+	d.advance(stored.Offset + 1)
 	return true
 }
 

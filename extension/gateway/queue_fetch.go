@@ -357,7 +357,7 @@ func (d *delivery) readFrom(ctx context.Context, part *lockedPart, offset int64,
 	}
 	// The group's isolation level has chosen the offsets. Only tiered storage makes the fetch wait.
 	request := fetchRequest{Topic: d.topic.ID, Partition: part.Partition, Offset: offset, Wait: fetchWaitMax, BytesMax: min(part.Bytes, pageBytesMax), Uncommitted: true, Probe: d.conn != nil}
-	limits := pageLimits{pageBytesMax, int(part.Ranges[len(part.Ranges)-1].Last - offset + 1)}
+	limits := pageLimits{bytesMax: pageBytesMax, recordsMax: int(part.Ranges[len(part.Ranges)-1].Last - offset + 1)}
 	err = public(ctx, d.g.run(ctx, operationTimeout, func(ctx context.Context) (err error) {
 		page, err = d.readPage(ctx, d.topic, request, limits, holding, func(bytes int) error {
 			d.security.Owe(security.FetchRate, d.clientID, float64(bytes)) // the jobs are already locked

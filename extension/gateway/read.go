@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"math"
 	"time"
 
@@ -33,6 +32,9 @@ const (
 	skipsMax = 64
 )
 
+// errBacklog is explained at pageLimits.probeOnly. It does not leave the package.
+var errBacklog = errors.New("gateway: more records are ready than a probe returns")
+
 type fetchRequest struct {
 	Topic       topicID
 	Partition   int32
@@ -44,6 +46,8 @@ type fetchRequest struct {
 	Probe bool
 	// Confirm makes a new leader find out what its predecessor has committed, instead of returning no records.
 	Confirm bool `json:",omitempty"`
+	// Epoch is the extension.Lineage.Epoch of Offset. Releases up to 0.9.0 ignore it.
+	Epoch int32 `json:",omitempty"`
 }
 
 type fetchResult struct {
@@ -55,6 +59,8 @@ type fetchResult struct {
 	WithheldBytes int `json:",omitempty"`
 	// SourcesIndex is the leader's CopySourcesIndex.
 	SourcesIndex uint64 `json:",omitempty"`
+	// Epoch is the extension.Lineage.Epoch of Offset.
+	Epoch int32 `json:",omitempty"`
 }
 
 // Read implements extension.Log.
@@ -66,7 +72,7 @@ func (s *session) Read(ctx context.Context, request extension.ReadRequest, use f
 	var wait logend.Wait
 	for end, done := int64(math.MaxInt64), false; ; request.Wait = logend.PollInterval {
 		err := s.readAndUse(ctx, request, s.poll, func(page extension.Page) error {
-			request.Offset, end = page.Next, min(end, page.HighWatermark)
+			request.Offset, request.Lineage, end = page.Next, page.Lineage, min(end, page.HighWatermark)
 			if len(page.Records) == 0 && page.Next < end {
 				return nil
 			}
@@ -131,13 +137,14 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	if r.Offset < extension.Earliest || r.BytesMax < 0 || r.RecordsMax < 0 {
 		return page, fail(extension.ErrInvalid, "offset %d, size limit %d or record limit %d is negative", r.Offset, r.BytesMax, r.RecordsMax)
 	}
-	if err := cmp.Or(checkPartition(topic, r.Partition), s.security.Spend(security.FetchRate, s.clientID, 0)); err != nil {
+	cursor := extension.Cursor{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Lineage: r.Lineage}
+	if err := cmp.Or(checkTopicID(topic, cursor), checkPartition(topic, r.Partition), s.security.Spend(security.FetchRate, s.clientID, 0)); err != nil {
 		return page, err
 	}
-	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
+	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Epoch: startOf(cursor).epoch, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
 	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
 	request.Wait, request.Confirm = r.Wait, r.Wait == 0 // a reader takes an empty page for the end
-	return s.readPage(ctx, topic, request, pageLimits{request.BytesMax, r.RecordsMax}, holding, func(bytes int) error {
+	return s.readPage(ctx, topic, request, pageLimits{bytesMax: request.BytesMax, recordsMax: r.RecordsMax}, holding, func(bytes int) error {
 		return s.security.Spend(security.FetchRate, s.clientID, bytes) // others may have used up the quota during the wait
 	})
 }
@@ -147,7 +154,7 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 	for deadline, skips, needed := time.Now().Add(request.Wait), 0, 0; ; {
 		began := time.Now()
 		request.Wait = min(max(deadline.Sub(began), 0), fetchWaitMax)
-		response, err := s.fetchAdmitted(ctx, topic, request, holding)
+		response, err := s.fetchAdmitted(ctx, topic, request, limits, holding)
 		if err == nil {
 			err = s.admit()
 		}
@@ -163,6 +170,11 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 		}
 		err = d.decode(response)
 		page = d.page
+		page.Topic, page.Partition, page.Lineage.TopicID = topic.Name, request.Partition, topic.ID.String()
+		if response.Body.Withheld {
+			return page, errBacklog
+		}
+		request.Offset, request.Epoch = page.Next, page.Lineage.Epoch
 		if heap := d.fetched + d.decoded; s.conn != nil && len(page.Records) > 0 && heap > admission.SmallBytes {
 			s.account(holding, heap)
 		} else {
@@ -175,7 +187,7 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 			return page, nil
 		}
 		if d.needed > 0 { // the record is fetched again, so that no batch is held during the wait
-			request.Offset, needed = page.Next, max(needed, d.needed)
+			needed = max(needed, d.needed)
 			if err := s.holdRecord(ctx, holding, request, needed); err != nil {
 				return page, err
 			}
@@ -190,7 +202,7 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 				return page, err
 			}
 		}
-		switch request.Offset = page.Next; {
+		switch {
 		case page.Next > response.Body.Offset && skips < skipsMax:
 			skips++
 		case !time.Now().Before(deadline):
@@ -222,18 +234,18 @@ func (s *session) holdPage(ctx context.Context, holding *admission.Holding, byte
 }
 
 // fetchAdmitted repeats a fetch with request memory if its result is large.
-func (s *session) fetchAdmitted(ctx context.Context, topic *broker.Topic, request fetchRequest, holding *admission.Holding) (message[fetchResult], error) {
+func (s *session) fetchAdmitted(ctx context.Context, topic *broker.Topic, request fetchRequest, limits pageLimits, holding *admission.Holding) (message[fetchResult], error) {
 	if holding.Bytes() > 0 {
 		request.Wait, request.Probe = 0, false
 	}
 	response, err := s.g.fetch(ctx, topic, request)
-	if err != nil || !response.Body.Withheld {
+	if err != nil || !response.Body.Withheld || limits.probeOnly {
 		return response, err
 	}
 	if err := s.holdPage(ctx, holding, pageFactor*max(request.BytesMax, response.Body.WithheldBytes)); err != nil {
 		return response, err
 	}
-	request.Offset, request.Wait, request.Probe = response.Body.Offset, 0, false
+	request.Offset, request.Epoch, request.Wait, request.Probe = response.Body.Offset, response.Body.Epoch, 0, false
 	return s.g.fetch(ctx, topic, request)
 }
 
@@ -249,6 +261,7 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 		}
 		return err
 	})
+	response.Body.Epoch = cmp.Or(response.Body.Epoch, request.Epoch)
 	if index := response.Body.SourcesIndex; err == nil && index != 0 {
 		err = g.Broker.AwaitIndex(ctx, index)
 	}
@@ -301,6 +314,7 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 	}
 	part := f.Add()
 	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, q.Partition, result.Offset, f.BytesMax
+	part.LastFetchedEpoch = q.Epoch - 1
 	f.Start(ctx)
 	select {
 	case <-done:
@@ -308,6 +322,9 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 		f.Cancel()
 		<-done
 		return response, context.Cause(ctx)
+	}
+	if part.Diverges {
+		return response, errDiverged(part)
 	}
 	if errors.Is(part.Err, broker.ErrOffsetOutOfRange) {
 		return response, fail(extension.ErrOutOfRange, "offset %d of %s-%d has been deleted or does not exist yet", result.Offset, topic.Name, q.Partition)
@@ -319,6 +336,9 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 		return response, fail(extension.ErrUnavailable, "the sources of the dead letters in %s-%d are not recorded yet", topic.Name, q.Partition)
 	}
 	result.Start, result.HighWatermark = part.Start, part.HighWatermark
+	if q.Epoch == 0 && (part.Bytes == 0 || q.Offset == extension.Latest) { // otherwise the reader gets one from a batch
+		result.Epoch = g.epochBefore(ctx, part)
+	}
 	if q.Probe && part.Bytes > 0 && (part.Bytes > probeBytes || q.BytesMax > probeBytes && hasMore(part, q.Uncommitted)) {
 		result.Withheld, result.WithheldBytes = true, part.Bytes
 		return response, nil
@@ -353,29 +373,6 @@ func hasMore(part *broker.FetchPart, uncommitted bool) bool {
 	}
 	batches, _ := splitBatches(part.Batches)
 	return len(batches) == 0 || batches[len(batches)-1].LastOffset()+1 < end
-}
-
-// Subscribe implements extension.Log.
-func (s *session) Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[extension.Record, error] {
-	return func(yield func(extension.Record, error) bool) {
-		request := extension.ReadRequest{Topic: topic, Partition: partition, Offset: offset, Wait: readWaitMax}
-		for wanted := true; wanted; {
-			err := s.readAndUse(ctx, request, s.read, func(page extension.Page) error {
-				for i := 0; wanted && i < len(page.Records); i++ {
-					wanted = yield(page.Records[i], nil)
-				}
-				request.Offset = page.Next
-				return nil
-			})
-			if failure, ok := errors.AsType[*extension.Error](err); ok && failure.RetryAfter > 0 {
-				err = s.g.sleep(ctx, failure.RetryAfter)
-			}
-			if err != nil {
-				yield(extension.Record{}, err)
-				return
-			}
-		}
-	}
 }
 
 func (g *Gateway) sleep(ctx context.Context, pause time.Duration) error {

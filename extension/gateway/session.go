@@ -64,10 +64,15 @@ func (s *session) perform(ctx context.Context, api apistats.API, timeout time.Du
 	}
 	if err == nil {
 		err = s.g.run(ctx, timeout, op)
-		s.security.Owe(security.RequestPercent, s.clientID, 100*min(time.Since(began), chargedTimeMax).Seconds())
+		s.oweTime(began)
 	}
 	s.g.Stats.Request(api, began, err != nil && ctx.Err() == nil)
 	return public(ctx, err)
+}
+
+// oweTime counts an operation against request_percentage.
+func (s *session) oweTime(began time.Time) {
+	s.security.Owe(security.RequestPercent, s.clientID, 100*min(time.Since(began), chargedTimeMax).Seconds())
 }
 
 // admit checks that the client is logged in.

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"ringlog/extension"
@@ -16,6 +17,7 @@ import (
 const (
 	nextOffsetHeader    = "Ringlog-Next-Offset"
 	highWatermarkHeader = "Ringlog-High-Watermark"
+	lineageHeader       = "Ringlog-Lineage"
 
 	waitMillisMax = 300_000
 	// keepAlive is how often an idle tail writes, so that proxies keep it open.
@@ -62,6 +64,10 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 			return r, invalid("offset: %.64q is not a non-negative integer, earliest or latest", offset)
 		}
 	}
+	if x.query.Has("lineage") {
+		lineage, failure := parseLineage(x.query.Get("lineage"))
+		r.Lineage, err = lineage, cmp.Or(err, failure)
+	}
 	r.Wait = time.Duration(optional("max_wait_ms", 0, waitMillisMax, 0)) * time.Millisecond
 	if r.Wait == 0 && x.query.Has("max_wait_ms") {
 		r.Wait = extension.NoWait
@@ -70,6 +76,17 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 	r.Uncommitted, r.binary = chosen("isolation", "read_committed", "read_uncommitted"), chosen("encoding", "text", "base64")
 	r.startAtEnd = chosen("start", "earliest", "latest")
 	return r, err
+}
+
+func formatLineage(l extension.Lineage) string { return l.TopicID + "." + strconv.Itoa(int(l.Epoch)) }
+
+func parseLineage(text string) (extension.Lineage, error) {
+	id, digits, _ := strings.Cut(text, ".")
+	epoch, err := strconv.ParseUint(digits, 10, 31)
+	if err != nil || id == "" {
+		return extension.Lineage{}, invalid("lineage: %.64q is not a value of the header %s", text, lineageHeader)
+	}
+	return extension.Lineage{TopicID: id, Epoch: int32(epoch)}, nil
 }
 
 func (x *exchange) consume() error {
@@ -81,6 +98,7 @@ func (x *exchange) consume() error {
 		header := x.w.Header()
 		header.Set(nextOffsetHeader, strconv.FormatInt(page.Next, 10))
 		header.Set(highWatermarkHeader, strconv.FormatInt(page.HighWatermark, 10))
+		header.Set(lineageHeader, formatLineage(page.Lineage))
 		e := encoder{write: x.write, binary: r.binary}
 		if formatOf(x.r.Header.Get("Accept")) == formatNDJSON {
 			header.Set("Content-Type", ndjsonType+withCharset)
@@ -149,35 +167,49 @@ func (x *exchange) tail() error {
 		if err != nil {
 			return err
 		}
-		r.Offset = last + 1
+		r.Offset, r.Lineage.Epoch = last+1, 0 // the epoch belongs to the offset in the URL
 	}
-	r.Wait = extension.NoWait // an open transaction would delay the response's header
-	for begun := false; ; {
-		err := x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
-			if !begun {
-				x.w.Header().Set("Content-Type", "text/event-stream"+withCharset)
-				x.w.Header().Set("X-Accel-Buffering", "no")
-			}
-			begun, r.Offset, r.Wait = true, page.Next, keepAlive
-			return x.writeEvents(page, r.binary)
-		})
-		switch failure, _ := errors.AsType[*extension.Error](err); {
-		case err == nil:
-		case !begun:
+	cursor := extension.Cursor{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Lineage: r.Lineage}
+	subscription, err := x.session.Follow(x.ctx, extension.Selection{Cursors: []extension.Cursor{cursor}, Uncommitted: r.Uncommitted, Heartbeat: keepAlive})
+	if err != nil {
+		return err
+	}
+	start := subscription.Cursors()[0]
+	x.w.Header().Set("Content-Type", "text/event-stream"+withCharset)
+	x.w.Header().Set("X-Accel-Buffering", "no")
+	x.w.Header().Set(lineageHeader, formatLineage(start.Lineage))
+	if err := x.writeEvents(extension.Page{Next: start.Offset}, r.binary); err != nil {
+		return err
+	}
+	for page, err := range subscription.Pages(x.ctx) {
+		if err != nil {
+			return x.writeFailure(err)
+		}
+		if len(page.Records) == 0 {
+			page.Next = subscription.Cursors()[0].Offset
+		}
+		if err := x.writeEvents(page, r.binary); err != nil {
 			return err
-		case failure == nil:
-			return errDisconnected
-		case failure.RetryAfter > 0:
-			time.Sleep(min(failure.RetryAfter, time.Second)) // short enough not to hold up a shutdown
-			if x.ctx.Err() != nil {
-				return errDisconnected
-			}
-		default:
-			body, _ := describeError(err)
-			text, _ := json.Marshal(body) // has only strings and integers
-			return x.write(fmt.Appendf(nil, "event: failure\ndata: %s\n\n", text))
 		}
 	}
+	return nil
+}
+
+// writeFailure ends a tail. A browser then reconnects with the last id, so that id must not lie in records that are gone.
+func (x *exchange) writeFailure(err error) error {
+	failure, ok := errors.AsType[*extension.Error](err)
+	if !ok {
+		return errDisconnected
+	}
+	body, _ := describeError(err)
+	text, _ := json.Marshal(body) // has only strings and integers
+	event := fmt.Appendf(nil, "event: failure\ndata: %s\n", text)
+	if failure.Resume != nil {
+		event = fmt.Appendf(event, "id: %d\n", max(failure.Resume.Offset, 0)-1)
+	} else if failure.Code == extension.ErrNotFound {
+		event = append(event, "id: -1\n"...)
+	}
+	return x.write(append(event, '\n'))
 }
 
 func (x *exchange) writeEvents(page extension.Page, binary bool) error {

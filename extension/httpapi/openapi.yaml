@@ -63,6 +63,7 @@ paths:
         - $ref: "#/components/parameters/isolation"
         - $ref: "#/components/parameters/encoding"
         - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: earliest}}
+        - $ref: "#/components/parameters/lineage"
         - {name: max_wait_ms, in: query, description: "How long to wait if there are no records. Without it, a request waits only for open transactions.", schema: {type: integer, minimum: 0, maximum: 300000}}
         - {name: max_bytes, in: query, description: "Size of the records, at most 1 MiB. One record may exceed it.", schema: {type: integer, minimum: 1}}
         - {name: max_records, in: query, schema: {type: integer, minimum: 1}}
@@ -72,6 +73,7 @@ paths:
           headers:
             Ringlog-Next-Offset: {schema: {type: integer, format: int64}}
             Ringlog-High-Watermark: {schema: {type: integer, format: int64}}
+            Ringlog-Lineage: {description: Pass it as lineage with the next offset, schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Page"}}
             application/x-ndjson: {schema: {$ref: "#/components/schemas/Record"}}
@@ -99,6 +101,7 @@ paths:
         - $ref: "#/components/parameters/isolation"
         - $ref: "#/components/parameters/encoding"
         - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: latest}}
+        - $ref: "#/components/parameters/lineage"
         - {name: Last-Event-ID, in: header, description: Resume after this offset. Overrides offset., schema: {type: integer, format: int64, minimum: -1}}
       responses:
         "200":
@@ -171,6 +174,7 @@ components:
     partition: {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
     group: {name: group, in: path, required: true, schema: {type: string}}
     key: {name: key, in: query, description: The key for an application/octet-stream body, schema: {type: string}}
+    lineage: {name: lineage, in: query, description: "The header Ringlog-Lineage of the response that gave the offset. The status is 416 if the topic has been created again or its log was truncated since.", schema: {type: string}}
     isolation: {name: isolation, in: query, schema: {type: string, enum: [read_committed, read_uncommitted], default: read_committed}}
     encoding:
       name: encoding

@@ -1,0 +1,70 @@
+package gateway
+
+// An offset alone does not identify a place in a log, because offsets are used again after a topic is recreated or a
+// log is truncated. A reader therefore carries the topic's id, which this node compares, and the leader epoch of its
+// last batch, which the leader compares with its log (KIP-595).
+
+import (
+	"context"
+
+	"ringlog/broker"
+	"ringlog/extension"
+)
+
+// position is an offset, which may be Earliest or Latest, with its extension.Lineage.Epoch.
+type position struct {
+	offset int64
+	epoch  int32
+}
+
+// startOf ignores the epoch of a cursor without an offset of its own.
+func startOf(c extension.Cursor) position {
+	if c.Offset < 0 {
+		return position{offset: c.Offset}
+	}
+	return position{c.Offset, max(c.Lineage.Epoch, 0)}
+}
+
+// checkTopicID fails if a cursor comes from an earlier topic of the same name.
+func checkTopicID(topic *broker.Topic, c extension.Cursor) error {
+	if c.Lineage.TopicID == "" || c.Lineage.TopicID == topic.ID.String() {
+		return nil
+	}
+	return errRecreated(topic, c.Partition)
+}
+
+func errRecreated(topic *broker.Topic, partition int32) error {
+	err := fail(extension.ErrOutOfRange, "topic %s was deleted and created again, so its offsets have started over", topic.Name)
+	err.Resume = &extension.Cursor{Topic: topic.Name, Partition: partition, Offset: extension.Earliest, Lineage: extension.Lineage{TopicID: topic.ID.String()}}
+	return err
+}
+
+// errDiverged describes a part that diverges.
+func errDiverged(part *broker.FetchPart) error {
+	err := fail(extension.ErrOutOfRange, "the log of %s-%d was truncated, and records before offset %d were lost or replaced", part.Topic.Name, part.Partition, part.Offset)
+	err.Resume = &extension.Cursor{Topic: part.Topic.Name, Partition: part.Partition, Offset: extension.Earliest, Lineage: extension.Lineage{TopicID: part.Topic.ID.String()}}
+	// If the leader lacks the reader's epoch, the logs differ from where that epoch began, which neither knows.
+	if part.DivergingEpoch == part.LastFetchedEpoch {
+		err.Resume.Offset, err.Resume.Lineage.Epoch = part.DivergingEnd, part.DivergingEpoch+1
+	}
+	return err
+}
+
+// epochBefore returns the extension.Lineage.Epoch of a part's offset on its leader.
+func (g *Gateway) epochBefore(ctx context.Context, part *broker.FetchPart) int32 {
+	if part.Offset <= part.Start {
+		return 0
+	}
+	epoch := part.Topic.Partitions[part.Partition].LeaderEpoch
+	for epoch > 0 {
+		earlier, end, err := g.Broker.EpochEnd(ctx, part.Topic, part.Partition, broker.LeaderEpochAny, epoch-1)
+		if err != nil {
+			return 0
+		}
+		if end < part.Offset {
+			break
+		}
+		epoch = earlier
+	}
+	return epoch + 1
+}

@@ -1,0 +1,64 @@
+package extension
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// Selection says which partitions a [Subscription] covers. It is the union of Topics, Match and Cursors.
+//
+// Topics and Match select by name. They include partitions and topics that are created later, from their first record.
+// A topic that is missing or gets deleted is no failure, and one that is created again counts as a later topic.
+type Selection struct {
+	// Topics need Read.
+	Topics []string
+	// Match selects among the topics that the caller may read, without internal ones. A topic that becomes readable
+	// later begins at Latest, unless FromEarliest is set. Match is called from Follow and from the subscription's loop.
+	Match func(topic string) bool
+	// FromEarliest starts the existing partitions of Topics and Match at Earliest instead of Latest.
+	FromEarliest bool
+	// Cursors are single partitions with their start, which may be Earliest or Latest. Follow fails if one does not
+	// exist or does not fit its Lineage. Unless Topics or Match selects its topic too, a loop fails with ErrNotFound
+	// when the topic is deleted, or with ErrOutOfRange if it has already been created again.
+	Cursors []Cursor
+	// Uncommitted includes the records of open and aborted transactions.
+	Uncommitted bool
+	// Heartbeat, if positive, makes Pages yield a zero Page whenever there has been no record for that long.
+	Heartbeat time.Duration
+}
+
+// Subscription is a position in each selected partition. It needs no Close, because it holds resources only while a
+// loop ranges over it. It is not safe for concurrent use.
+//
+// A loop waits for new records and waits out quotas. It ends after yielding any other error. Another loop then
+// continues after the last record that was yielded. After ErrOutOfRange, it continues that partition at
+// [Error.Resume], or else at Earliest.
+//
+// Subscribers share their reads, but each gets its own copy of the records and may keep or change them. A loop that
+// blocks delays no other subscriber.
+type Subscription interface {
+	// Records yields the records of each partition in order.
+	Records(ctx context.Context) iter.Seq2[Delivery, error]
+	// Pages yields the same records in pages of one partition each.
+	Pages(ctx context.Context) iter.Seq2[Page, error]
+	// Cursors returns the positions, sorted by topic and partition. It may be called in a loop.
+	Cursors() []Cursor
+}
+
+// Delivery is a record of a [Subscription].
+type Delivery struct {
+	Topic     string
+	Partition int32
+	Record
+}
+
+// Lineage identifies the records that precede an offset. Offsets are used again when a topic is deleted and created
+// again, and when an unclean election or a restore truncates a log. A read that passes on the Lineage of the previous
+// page then fails with ErrOutOfRange, instead of skipping the new records. The zero value is not checked.
+type Lineage struct {
+	// TopicID differs for each topic that has had the name.
+	TopicID string
+	// Epoch is one more than the leader epoch of the record before the offset, or 0 if that is unknown.
+	Epoch int32
+}

@@ -1,0 +1,145 @@
+package extensiontest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/extension"
+	"ringlog/server/servertest"
+)
+
+func values(texts ...string) (records []extension.Record) {
+	for _, text := range texts {
+		records = append(records, extension.Record{Value: []byte(text)})
+	}
+	return records
+}
+
+func TestHTTPReadsNoticeARecreatedTopic(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	must(f.log.Append(f.ctx, "t", 0, values("old", "old")...))
+	next := "?offset=2&lineage=" + f.expect("200", consume, "").Get("Ringlog-Lineage")
+	f.expect(`200 {"records":[]`, consume+next, "")
+	f.expect(failure(400, "invalid"), consume+"?lineage=x", "")
+	tail := f.open("GET /v1/topics/t/partitions/0/tail"+next, nil)
+	defer tail.Body.Close()
+
+	check(f.log.DeleteTopic(f.ctx, "t"))
+	must(f.log.Append(f.ctx, "t", 0, values("a", "b", "c")...))
+	f.expect(failure(416, "out_of_range"), consume+next, "")
+	f.expect(failure(416, "out_of_range"), "GET /v1/topics/t/partitions/0/tail"+next, "")
+	// A browser reconnects with the last id, and must then get the new topic from its start.
+	if events := string(must(io.ReadAll(tail.Body))); !strings.HasPrefix(events, "id: 1\n\nevent: failure\n") || !strings.HasSuffix(events, "\nid: -1\n\n") {
+		t.Errorf("the tail sent %q", events)
+	}
+}
+
+// followAll streams the records of all topics as lines.
+var followAll = extension.Frontend{Name: "ALL", Addr: "127.0.0.1:0", HTTP: func(w http.ResponseWriter, r *http.Request, s extension.Session) {
+	check(s.Login(r.Context(), extension.Credentials{User: "alice", Password: password}))
+	sub := must(s.Follow(r.Context(), extension.Selection{Match: func(string) bool { return true }, FromEarliest: true}))
+	for record, err := range sub.Records(r.Context()) {
+		fmt.Fprintln(w, record.Topic+"="+string(record.Value), err == nil)
+		w.(http.Flusher).Flush()
+	}
+}}
+
+func TestPatternCoversOnlyReadableTopics(t *testing.T) {
+	t.Parallel()
+	f := start(t, withSASL+withACLs+"super.users=User:admin", followAll)
+	admin := f.admin()
+	check(must(admin.AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
+	read := func(topic string) *kadm.ACLBuilder {
+		return kadm.NewACLs().Topics(topic).Allow("User:alice").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
+	}
+	put := func(topic, value string) { must(f.log.Append(f.ctx, topic, 0, values(value)...)) }
+	put("a", "1")
+	put("b", "2")
+	must(admin.CreateACLs(f.ctx, read("b")))
+	f.url = "http://" + f.server.FrontendAddr("ALL").String()
+	stream := f.open("GET /", nil).Body
+	defer stream.Close()
+	expect := func(want string) {
+		t.Helper()
+		var got, ok string
+		if must(fmt.Fscanln(stream, &got, &ok)); got != want || ok != "true" {
+			t.Fatalf("got %s %s, want %s", got, ok, want)
+		}
+	}
+	expect("b=2")
+	put("later", "secret")
+	put("b", "3")
+	expect("b=3")
+	must(admin.CreateACLs(f.ctx, read("a")))
+	expect("a=1")
+	must(admin.DeleteACLs(f.ctx, read("b")))
+	put("b", "secret")
+	put("a", "4")
+	expect("a=4")
+	put("a", "5")
+	expect("a=5")
+}
+
+// first returns the next record of a subscription.
+func first(ctx context.Context, sub extension.Subscription) (extension.Delivery, error) {
+	next, stop := iter.Pull2(sub.Records(ctx))
+	defer stop()
+	r, err, _ := next()
+	return r, err
+}
+
+func TestReadersTellAnUncleanElectionFromACleanOne(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3})
+	configs := map[string]string{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}
+	check(cluster.Server(1).Log().CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 1, ReplicationFactor: 2, Configs: configs}))
+	replicas := must(cluster.Server(1).Log().Partitions(ctx, "t"))[0]
+	stale := int(replicas.Leader)
+	leader := int(replicas.Replicas[0]+replicas.Replicas[1]) - stale
+	log := cluster.Server(6 - leader - stale).Log()
+	await(ctx, func() bool { partitions, _ := log.Partitions(ctx, "t"); return len(partitions) > 0 })
+	put := func(texts ...string) {
+		await(ctx, func() bool { _, err := log.Append(ctx, "t", 0, values(texts...)...); return err == nil })
+	}
+	expect := func(sub extension.Subscription, want string) {
+		t.Helper()
+		if r, err := first(ctx, sub); string(r.Value) != want {
+			t.Fatalf("got %q, %v; want %q", r.Value, err, want)
+		}
+	}
+	put("kept")
+	sub := must(log.Follow(ctx, extension.Selection{Topics: []string{"t"}, FromEarliest: true}))
+	expect(sub, "kept")
+	cluster.Stop(stale)
+	put("lost")
+	expect(sub, "lost")
+	cursor := sub.Cursors()[0]
+	atLatest := must(log.Follow(ctx, extension.Selection{Topics: []string{"t"}}))
+
+	cluster.Crash(leader)
+	cluster.Restart(stale)
+	await(ctx, func() bool { return int(must(log.Partitions(ctx, "t"))[0].Leader) == stale })
+	put("new", "newer", "newest")
+	errs := map[string]error{"Read": log.Read(ctx, extension.ReadRequest{Topic: "t", Offset: cursor.Offset, Lineage: cursor.Lineage}, func(extension.Page) error { return nil })}
+	_, errs["Await"] = log.Await(ctx, patience, cursor)
+	_, errs["a subscription"] = first(ctx, sub)
+	_, errs["a subscription without a record"] = first(ctx, atLatest)
+	for name, err := range errs {
+		if failure, _ := errors.AsType[*extension.Error](err); !errors.Is(err, extension.ErrOutOfRange) || failure.Resume == nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	expect(sub, "kept")
+	expect(sub, "new")
+}
