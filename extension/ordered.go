@@ -87,6 +87,14 @@ func (s orderedSession) Subscribe(ctx context.Context, topic string, partition i
 	}
 }
 
+func (s orderedSession) Follow(ctx context.Context, selection Selection) (Subscription, error) {
+	s.pipeline.awaitAppends(func(appended string) bool {
+		return selection.Match != nil || slices.Contains(selection.Topics, appended) ||
+			slices.ContainsFunc(selection.Cursors, func(c Cursor) bool { return c.Topic == appended })
+	})
+	return s.Session.Follow(ctx, selection)
+}
+
 func (s orderedSession) Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error) {
 	s.pipeline.awaitAppends(func(appended string) bool {
 		return wait <= 0 && slices.ContainsFunc(cursors, func(c Cursor) bool { return c.Topic == appended })

@@ -2,8 +2,11 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"math"
+	"time"
 
+	"ringlog/extension"
 	"ringlog/internal/base/logend"
 	"ringlog/internal/base/seek"
 	"ringlog/meta"
@@ -17,6 +20,8 @@ const (
 	// listedBytesMax of each key and value are fetched for a list, and previewBytesMax shown.
 	listedBytesMax  = 16 << 10
 	previewBytesMax = 400
+	// tailWait is how long a step of a live tail waits for records. With peerTimeout, it fits into requestTimeout.
+	tailWait = 3 * time.Second
 )
 
 type recordList struct {
@@ -102,6 +107,9 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	scan.Search = presenter.terms.forLeaders()
 	list.Columns, list.Searching, list.Command = presenter.terms.Columns, scan.selective(), consumeCommand(r, list, &presenter.terms)
 	narrow(&scan)
+	if r.polled && r.flag("tail") && r.text("since") != "" && scan.Committed {
+		c.awaitRecords(r, topic, scan.Parts)
+	}
 	results, err := c.scan(r, topic, scan)
 	if err == nil && r.text("cursor")+r.text("since") == "" {
 		err = checkFrom(scan.From, results, list.Selected)
@@ -119,6 +127,22 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	list.finish(&scan, results, r.text("since") != "")
 	c.reportBlockers(r, list)
 	return list, nil
+}
+
+// awaitRecords waits on the gateway's subscriptions until a live tail has something to scan.
+func (c *Console) awaitRecords(r *request, topic *meta.Topic, parts []scanPart) {
+	var cursors []extension.Cursor
+	for _, part := range parts {
+		if part.Floor == unplaced {
+			return
+		}
+		cursors = append(cursors, extension.Cursor{Topic: topic.Name, Partition: part.Partition, Offset: part.Floor, Lineage: extension.Lineage{TopicID: topic.ID.String()}})
+	}
+	if c.Gateway() != nil {
+		ctx, cancel := context.WithTimeout(r.ctx, tailWait)
+		defer cancel()
+		c.operator(r).AwaitRecords(ctx, cursors)
+	}
 }
 
 // committedOnly reports whether a search hides open and aborted transactions.

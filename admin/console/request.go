@@ -30,6 +30,8 @@ type request struct {
 	image       *meta.Image
 	peerTimeout time.Duration
 	results     resultMemory
+	// polled is set if a page's script has sent the request, and no user waits for it.
+	polled bool
 	// UnconfirmedDeletion is the command of a form that was not applied because it deletes records.
 	UnconfirmedDeletion commandLine
 
@@ -53,6 +55,7 @@ func (c *Console) begin(w http.ResponseWriter, raw *http.Request) (r *request, e
 	}
 	r = &request{console: c, Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}
 	r.results.memory, r.posted = c.pageMemory, raw.PostForm
+	r.polled = raw.Header.Get(security.PollHeader) != ""
 	return r, func() { cancel(); r.results.release() }, err
 }
 

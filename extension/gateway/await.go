@@ -27,15 +27,12 @@ func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...exte
 		}
 		ctx, cancel := s.g.untilDrained(ctx)
 		defer cancel()
-		w := &cursorWait{session: s, cursors: cursors, topics: make([]*broker.Topic, len(cursors)), missed: make([]bool, len(cursors))}
+		w := s.newCursorWait(cursors)
 		waiting, stop := s.untilInputEnds(ctx)
 		defer stop()
 		waiting, expire := context.WithTimeout(waiting, wait)
 		defer expire()
-		for ready < 0 && err == nil && waiting.Err() == nil {
-			ready, err = w.watch(waiting)
-		}
-		if ready >= 0 || err != nil && waiting.Err() == nil {
+		if ready, err = w.wait(waiting); ready >= 0 || err != nil {
 			return err
 		}
 		// A watch may not have reported yet, so only the leaders can tell that there is no record.
@@ -54,6 +51,20 @@ type cursorWait struct {
 	// topics has nil for a missing topic, and missed is set if the topic has been missing at any time.
 	topics []*broker.Topic
 	missed []bool
+}
+
+func (s *session) newCursorWait(cursors []extension.Cursor) *cursorWait {
+	return &cursorWait{session: s, cursors: cursors, topics: make([]*broker.Topic, len(cursors)), missed: make([]bool, len(cursors))}
+}
+
+// wait returns the index of a cursor that has a record, or -1 and no error when ctx ends.
+func (w *cursorWait) wait(ctx context.Context) (int, error) {
+	for ctx.Err() == nil {
+		if ready, err := w.watch(ctx); ready >= 0 || err != nil && ctx.Err() == nil {
+			return ready, err
+		}
+	}
+	return -1, nil
 }
 
 // resolve checks the login and the cursors, and looks up their topics.

@@ -45,6 +45,8 @@ type feed struct {
 	uncommitted bool
 	// inProcess reads are not limited by request memory.
 	inProcess bool
+	// leaderEpoch is the partition's at the time of a request. Chunks from before an election may have been truncated.
+	leaderEpoch int32
 }
 
 // chunk is the result of a read. It has at least one record, and all its records have the same leader epoch.
@@ -149,6 +151,9 @@ func firstEndingAfter(chunks []*chunk, offset int64) int {
 
 // request returns the chunk at a seat, or a load to wait for. If it returns neither, a watch will wake the seat.
 func (h *hub) request(s *seat) (c *chunk, load *flight) {
+	if topic, exists := h.g.Broker.Image().TopicByID(s.feed.topic); exists && int(s.feed.partition) < len(topic.Partitions) {
+		s.feed.leaderEpoch = topic.Partitions[s.feed.partition].LeaderEpoch
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.cachedLocked(s.feed, s.at); c != nil {

@@ -27,7 +27,8 @@ type seat struct {
 }
 
 func (s *session) newSeat(topic *meta.Topic, partition int32, at position, uncommitted bool) *seat {
-	return &seat{feed: feed{topic.ID, partition, uncommitted, s.conn == nil}, topic: topic.Name, at: at, loadBytes: loadBytesFirst}
+	f := feed{topic: topic.ID, partition: partition, uncommitted: uncommitted, inProcess: s.conn == nil}
+	return &seat{feed: f, topic: topic.Name, at: at, loadBytes: loadBytesFirst}
 }
 
 // reader serves the seats of one subscription or wait in turn. One goroutine uses it.

@@ -24,3 +24,13 @@ func (o *Operator) ReadRecord(ctx context.Context, topic string, at extension.Po
 	})
 	return found, err
 }
+
+// AwaitRecords returns when one of the cursors has a committed record or has failed, or when ctx ends.
+func (o *Operator) AwaitRecords(ctx context.Context, cursors []extension.Cursor) {
+	_ = o.do(ctx, func(ctx context.Context) error { // the caller's read reports a failure
+		ctx, cancel := o.g.untilDrained(ctx)
+		defer cancel()
+		_, err := o.session.newCursorWait(cursors).wait(ctx)
+		return err
+	})
+}

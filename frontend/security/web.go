@@ -215,7 +215,7 @@ func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 	if !w.needsLogin() {
 		return caller, s.identify(nil)
 	}
-	if id := w.logins.find(w.cookieValue(r), s.access(), r.Header.Get(pollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
+	if id := w.logins.find(w.cookieValue(r), s.access(), r.Header.Get(PollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
 		s.identity.Store(id)
 		caller.hasSession = true
 		return caller, nil

@@ -9,8 +9,8 @@ import (
 	"ringlog/meta"
 )
 
-// pollHeader marks an automatic request, which does not keep a session alive.
-const pollHeader = "Ringlog-Poll"
+// PollHeader marks an automatic request, which does not keep a session alive.
+const PollHeader = "Ringlog-Poll"
 
 const (
 	loginIdleMax     = 30 * time.Minute

@@ -44,7 +44,7 @@ func webRequest(with ...credentials) *http.Request {
 
 func remote(r *http.Request)  { r.RemoteAddr = "192.0.2.1:1" }
 func overTLS(r *http.Request) { r.TLS = new(tls.ConnectionState) }
-func polling(r *http.Request) { r.Header.Set(pollHeader, "1") }
+func polling(r *http.Request) { r.Header.Set(PollHeader, "1") }
 
 func visit(w *Web, with ...credentials) (caller *Caller, err error) {
 	w.Require(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { caller = CallerOf(r.Context()) }),

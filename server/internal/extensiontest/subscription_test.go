@@ -141,5 +141,5 @@ func TestReadersTellAnUncleanElectionFromACleanOne(t *testing.T) {
 		}
 	}
 	expect(sub, "kept")
-	expect(sub, "new")
+	expect(sub, "new") // not "lost", which the node may still have cached
 }
