@@ -10,7 +10,7 @@ package extension
 //	Acknowledge, Commit, Trim                                      all
 //
 // A subscription thus goes on while an append waits for an offline partition. A long poll gets the appended records
-// when they arrive.
+// when they arrive. The first row is beforeOperation, which the broker calls for every operation.
 
 import (
 	"context"
@@ -29,14 +29,17 @@ type orderedSession struct {
 
 var errUnsent = &Error{Code: ErrUnavailable, Message: "the connection ended before earlier messages were written to it", Record: -1}
 
-// afterOwnAppends waits only if the handler calls it.
-func (s orderedSession) afterOwnAppends() {
-	s.pipeline.awaitAppends(func(string) bool { return false })
+func (p *pipeline) beforeOperation() {
+	if p.appending(func(string) bool { return true }) && p.inHandler() {
+		p.storeNow()
+	}
 }
 
 // beforeRead takes the wait of a read, which makes it a long poll if it is positive.
 func (s orderedSession) beforeRead(topic string, wait time.Duration) {
-	s.pipeline.awaitAppends(func(appended string) bool { return wait <= 0 && appended == topic })
+	if wait <= 0 && s.pipeline.appending(func(appended string) bool { return appended == topic }) {
+		s.pipeline.storeNow()
+	}
 }
 
 func (s orderedSession) afterMessages(ctx context.Context) error {
@@ -96,9 +99,12 @@ func (s orderedSession) Follow(ctx context.Context, selection Selection) (Subscr
 }
 
 func (s orderedSession) Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error) {
-	s.pipeline.awaitAppends(func(appended string) bool {
-		return wait <= 0 && slices.ContainsFunc(cursors, func(c Cursor) bool { return c.Topic == appended })
-	})
+	awaited := func(topic string) bool {
+		return slices.ContainsFunc(cursors, func(c Cursor) bool { return c.Topic == topic })
+	}
+	if wait <= 0 && s.pipeline.appending(awaited) {
+		s.pipeline.storeNow()
+	}
 	return s.Session.Await(ctx, wait, cursors...)
 }
 
@@ -112,27 +118,16 @@ func (s orderedSession) OffsetAt(ctx context.Context, topic string, partition in
 	return s.Session.OffsetAt(ctx, topic, partition, t)
 }
 
-func (s orderedSession) Topics(ctx context.Context) ([]string, error) {
-	s.afterOwnAppends()
-	return s.Session.Topics(ctx)
-}
-
 func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partition, error) {
 	s.beforeRead(topic, 0)
 	return s.Session.Partitions(ctx, topic)
 }
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
-	s.afterOwnAppends()
 	if err := s.afterMessages(ctx); err != nil {
 		return err
 	}
 	return s.Session.Commit(ctx, group, topic, positions...)
-}
-
-func (s orderedSession) Committed(ctx context.Context, group, topic string) ([]Position, error) {
-	s.afterOwnAppends()
-	return s.Session.Committed(ctx, group, topic)
 }
 
 func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error {
@@ -142,7 +137,6 @@ func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use f
 
 // Acknowledge releases the jobs to accept if a message was lost, since that may have been one of them.
 func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, acks ...Acknowledgement) ([]error, error) {
-	s.afterOwnAppends()
 	accepts := func(a Acknowledgement) bool { return a.Outcome == Accept }
 	if !slices.ContainsFunc(acks, accepts) {
 		return s.Session.Acknowledge(ctx, group, topic, acks...)

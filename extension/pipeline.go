@@ -83,6 +83,7 @@ type pipeline struct {
 func (p *pipeline) init(conn Conn) {
 	p.conn, p.sending = conn, make(chan struct{}, 1)
 	p.outbox.init(conn)
+	conn.BeforeOperation(p.beforeOperation)
 }
 
 // inHandler reports whether the handler is the caller.
@@ -100,20 +101,18 @@ func (p *pipeline) storeNow() {
 	}
 }
 
-// awaitAppends calls storeNow if the handler is the caller, or if an append that has not ended is to a needed topic.
-func (p *pipeline) awaitAppends(needed func(topic string) bool) {
-	unfinished, wait := false, false
+// appending reports whether an append to a matching topic has yet to end.
+func (p *pipeline) appending(matches func(topic string) bool) bool {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	for _, writes := range [][]Write{p.inProgress, p.collected} {
-		for i := 0; i < len(writes) && !wait; i++ {
-			unfinished = true
-			wait = (i == 0 || writes[i].Topic != writes[i-1].Topic) && needed(writes[i].Topic)
+		for i := range writes {
+			if (i == 0 || writes[i].Topic != writes[i-1].Topic) && matches(writes[i].Topic) {
+				return true
+			}
 		}
 	}
-	p.mu.Unlock()
-	if wait || unfinished && p.inHandler() {
-		p.storeNow()
-	}
+	return false
 }
 
 // opened is called when open has returned.
