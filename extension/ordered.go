@@ -91,10 +91,13 @@ func (s orderedSession) Subscribe(ctx context.Context, topic string, partition i
 }
 
 func (s orderedSession) Follow(ctx context.Context, selection Selection) (Subscription, error) {
-	s.pipeline.awaitAppends(func(appended string) bool {
+	selected := func(appended string) bool {
 		return selection.Match != nil || slices.Contains(selection.Topics, appended) ||
 			slices.ContainsFunc(selection.Cursors, func(c Cursor) bool { return c.Topic == appended })
-	})
+	}
+	if s.pipeline.appending(selected) {
+		s.pipeline.storeNow()
+	}
 	return s.Session.Follow(ctx, selection)
 }
 
