@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"ringlog/admin/schemas"
+	"ringlog/internal/base/jsonbytes"
 )
 
 // Format is the encoding of a key or value.
@@ -123,7 +124,7 @@ func convert(ctx context.Context, registry *schemas.Decoder, header, data []byte
 }
 
 func mayBeJSON(data []byte, format Format) bool {
-	at := skipSpace(data, 0)
+	at := jsonbytes.SkipSpace(data, 0)
 	return format == JSON || at < len(data) && (data[at] == '{' || data[at] == '[')
 }
 
@@ -142,7 +143,7 @@ func decodeInteger(data []byte) ([]byte, error) {
 // IsText reports whether data is UTF-8 without control characters other than tabs and line breaks.
 func IsText(data []byte) bool {
 	for i, c := range data {
-		if c-' ' >= 0x7f-' ' && (c < utf8.RuneSelf && !isSpace(c) || c == 0xc2 && i+1 < len(data) && data[i+1] < 0xa0) {
+		if c-' ' >= 0x7f-' ' && (c < utf8.RuneSelf && !jsonbytes.IsSpace(c) || c == 0xc2 && i+1 < len(data) && data[i+1] < 0xa0) {
 			return false
 		}
 	}

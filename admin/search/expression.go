@@ -16,6 +16,7 @@ import (
 	"cel.dev/cel-go/interpreter"
 
 	"ringlog/admin/schemas"
+	"ringlog/internal/base/jsonbytes"
 )
 
 const expressionDepthMax = 32
@@ -203,8 +204,8 @@ func (e *expression) decode(part Part) (ref.Val, error) {
 }
 
 func startsLikeObject(text []byte) bool {
-	at := skipSpace(text, 0)
-	return byteAt(text, at) == '{' && byteAt(text, skipSpace(text, at+1)) == '"'
+	at := jsonbytes.SkipSpace(text, 0)
+	return jsonbytes.ByteAt(text, at) == '{' && jsonbytes.ByteAt(text, jsonbytes.SkipSpace(text, at+1)) == '"'
 }
 
 // plain returns null, a string or bytes.

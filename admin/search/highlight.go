@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 const (
@@ -82,7 +84,7 @@ func traceHex(text string) (t traced) {
 	for line := range strings.Lines(text) {
 		digits, _, _ := strings.Cut(line, "|")
 		for i := strings.IndexByte(digits, ' ') + 1; i < len(digits); i++ {
-			if !isSpace(digits[i]) {
+			if !jsonbytes.IsSpace(digits[i]) {
 				t.text, t.origins = append(t.text, digits[i]), append(t.origins, [2]int32{int32(at + i), int32(at + i + 1)})
 			}
 		}

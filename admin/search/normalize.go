@@ -6,6 +6,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 // form is a way to normalize text. A search applies the same form to the record and to the term. No rule depends on
@@ -42,7 +44,7 @@ var loadTables = sync.OnceValue(func() *normalTables {
 	for f := range formCount {
 		for c := range byte(0x7f) {
 			switch {
-			case isSpace(c):
+			case jsonbytes.IsSpace(c):
 				t.classes[f][c] = classSpace
 			case f&spaced != 0 && strings.IndexByte("{}[]:,", c) >= 0:
 				t.classes[f][c] = classPunctuation
@@ -90,7 +92,7 @@ func (f form) extend(out, text []byte, size int) (_ []byte, at int) {
 			var r rune
 			var width int
 			if c == '\\' {
-				r, width = decodeEscape(text[at-1:])
+				r, width = jsonbytes.DecodeEscape(text[at-1:])
 			} else {
 				r, width = utf8.DecodeRune(text[at-1:])
 			}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 const pathBytesMax = 256
@@ -37,7 +39,7 @@ func cutStep(text string) (step, rest string, ok bool) {
 		return step, rest, ok && err == nil
 	}
 	step, rest, ok = strings.Cut(text[1:], "]")
-	return step, rest, ok && digitsEnd([]byte(step), 0) == len(step)
+	return step, rest, ok && jsonbytes.DigitsEnd([]byte(step), 0) == len(step)
 }
 
 // Field is what a Path selected.

@@ -7,6 +7,8 @@ import (
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 // scalarBytesMax is the longest string that is parsed as a number or a time, which keeps parsing cheap.
@@ -52,7 +54,7 @@ func parseBool(text string) ref.Val {
 
 // parseNumber accepts JSON's syntax, so a code such as "007" is no number.
 func parseNumber(text string) ref.Val {
-	if numberEnd([]byte(text), 0) != len(text) {
+	if jsonbytes.NumberEnd([]byte(text), 0) != len(text) {
 		return nil
 	}
 	return numberOf(text)

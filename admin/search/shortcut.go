@@ -8,6 +8,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 // shortcut evaluates a.b.c and a.b.c == "text" on a document's index, without a CEL value for each step. It leaves
@@ -81,5 +83,5 @@ func (s *shortcut) evaluate(o *object) ref.Val {
 		return t.at(at)
 	}
 	raw := t.raw(at)
-	return types.Bool(raw[0] == '"' && len(raw)-2 <= escapeBytes*len(s.text) && string(t.content(at)) == string(s.text))
+	return types.Bool(raw[0] == '"' && len(raw)-2 <= jsonbytes.EscapeBytes*len(s.text) && string(t.content(at)) == string(s.text))
 }

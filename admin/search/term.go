@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/hex"
 	"strings"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 // windowBytes is how much of a record is normalized at a time.
@@ -56,7 +58,7 @@ func (t *term) maySplitEscape(text []byte) bool {
 	if hasEscape(t.raw) {
 		return hasEscape(text)
 	}
-	first, second := t.spaced[0]|0x20, byteAt(t.spaced, 1)|0x20
+	first, second := t.spaced[0]|0x20, jsonbytes.ByteAt(t.spaced, 1)|0x20
 	if strings.IndexByte("0123456789abcdefnrtu", first) < 0 {
 		return false
 	}
@@ -67,7 +69,7 @@ func (t *term) maySplitEscape(text []byte) bool {
 		}
 		text = text[at+1:]
 		for i, c := range text[:min(len(text), len("u0000"))] {
-			if next := byteAt(text, i+1); c|0x20 == first && (next|0x20 == second || second == ' ' || next|second >= 0x80) {
+			if next := jsonbytes.ByteAt(text, i+1); c|0x20 == first && (next|0x20 == second || second == ' ' || next|second >= 0x80) {
 				return true
 			}
 		}

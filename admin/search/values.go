@@ -23,7 +23,7 @@ type tree struct {
 
 func (t *tree) release() {
 	clear(t.objects[:t.used])
-	t.text, t.large, t.used = nil, nil, 0
+	t.Text, t.large, t.used = nil, nil, 0
 }
 
 func (t *tree) at(index int32) ref.Val {
@@ -51,12 +51,12 @@ func (t *tree) decode(index int32) ref.Val {
 		return o
 	case '[':
 		count := 0
-		for i := index + 1; i < t.tokens[index].next; i = t.tokens[i].next {
+		for i := index + 1; i < t.Tokens[index].Next; i = t.Tokens[i].Next {
 			count++
 		}
 		t.budget.allocate((1 + count) * valueBytes)
 		elements := make([]ref.Val, 0, count)
-		for i := index + 1; len(elements) < count; i = t.tokens[i].next {
+		for i := index + 1; len(elements) < count; i = t.Tokens[i].Next {
 			elements = append(elements, t.at(i))
 		}
 		return types.NewRefValList(types.DefaultTypeAdapter, elements)
@@ -88,14 +88,14 @@ func (t *tree) lookUp(index int32, name string) ref.Val {
 
 func (t *tree) collect(index int32, into map[ref.Val]ref.Val) {
 	t.budget.allocate(mapBytes)
-	for i := index + 1; i < t.tokens[index].next; i = t.tokens[i+1].next {
+	for i := index + 1; i < t.Tokens[index].Next; i = t.Tokens[i+1].Next {
 		t.budget.allocate(2 * valueBytes)
 		into[t.at(i)] = t.at(i + 1)
 	}
 }
 
 func (t *tree) weight(index int32) int {
-	return len(t.raw(index)) + stepWork*int(t.tokens[index].next-index)
+	return len(t.raw(index)) + stepWork*int(t.Tokens[index].Next-index)
 }
 
 // headerSource presents the headers of the current record. The last header of a name counts.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"ringlog/extension"
@@ -19,7 +20,8 @@ const (
 	firstStepBytes, secondStepBytes = 16 << 10, 256 << 10
 )
 
-// withBody calls use with the whole decompressed body, under request memory. use may change the bytes.
+// withBody calls use with the whole decompressed body, under request memory. use may change the bytes, but
+// must not keep them.
 func (x *exchange) withBody(use func(body []byte) error) error {
 	limit, size := x.options.BodyBytesMax, firstStepBytes
 	tooLarge := func() error {
@@ -45,9 +47,10 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			return unreadable("the body is not gzip data", err)
 		}
 	}
-	body := make([]byte, 0, size+1) // the spare byte lets a read find the end
+	body := grow(nil, size+1) // the spare byte lets a read find the end
+	defer func() { recycle(body) }()
 	for {
-		n, err := source.Read(body[len(body):cap(body)])
+		n, err := source.Read(body[len(body):min(cap(body), size+1)])
 		switch body = body[:len(body)+n]; {
 		case len(body) > limit:
 			return tooLarge()
@@ -55,7 +58,7 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			if len(body) < size {
 				x.resize(len(body))
 			}
-			return use(body)
+			return use(slices.Clip(body))
 		case err != nil:
 			return unreadable("cannot read the body", err)
 		case len(body) > size && x.resize(min(4*size, limit)):
@@ -73,7 +76,7 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			release = larger
 		}
 		if len(body) == cap(body) {
-			body = append(make([]byte, 0, min(4*len(body), size+1)), body...)
+			body = grow(body, min(4*len(body), size+1))
 		}
 	}
 }

@@ -1,21 +1,26 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/base64"
 	"strconv"
 	"unicode/utf8"
 
 	"ringlog/extension"
+	"ringlog/internal/base/jsonbytes"
 	"ringlog/record/recordjson"
 )
 
 const (
-	// chunkBytes is how much of a response is encoded before it is written.
-	chunkBytes = 32 << 10
+	// chunkBytes is how much of a response is encoded before it is written. Each chunk costs net/http two system calls.
+	chunkBytes = 192 << 10
+	// spareBytes is room for the names and numbers between two pieces, and for what the escaper writes ahead.
+	spareBytes = 2 << 10
 	// pieceBytes is how much of a field is encoded at once. It is a multiple of 3, so that base64 needs no padding.
 	pieceBytes = 6 << 10
 )
+
+// escaper also escapes the line breaks that are valid in a JSON string, because Python's line readers split at them.
+var escaper = jsonbytes.NewEscaper("\n", "\u0085\u2028\u2029")
 
 // encoder writes records in chunks, because their JSON can be many times their size. The first error sticks.
 type encoder struct {
@@ -32,17 +37,28 @@ func (e *encoder) number(before string, n int64) {
 	e.out = strconv.AppendInt(append(e.out, before...), n, 10)
 }
 
+// flush writes what is encoded and gives up the buffer, so that a stream holds none while it waits for records.
 func (e *encoder) flush() error {
+	e.writeChunk()
+	recycle(e.out)
+	e.out = nil
+	return e.err
+}
+
+func (e *encoder) writeChunk() {
 	if e.err == nil {
 		e.err = e.write(e.out)
 	}
 	e.out = e.out[:0]
-	return e.err
 }
 
-func (e *encoder) flushIfFull() {
+// makeRoom writes a full chunk, and prepares the buffer for a piece of that size.
+func (e *encoder) makeRoom(size int) {
 	if len(e.out) >= chunkBytes {
-		e.err = e.flush()
+		e.writeChunk()
+	}
+	if needed := len(e.out) + jsonbytes.EscapeBytes*size + spareBytes; needed > cap(e.out) {
+		e.out = grow(e.out, max(needed, min(8*cap(e.out), chunkBytes)))
 	}
 }
 
@@ -67,59 +83,27 @@ func (e *encoder) members(before string, r *extension.Record, after string) {
 
 // field completes the name with which opening ends, and writes its value.
 func (e *encoder) field(opening string, content []byte, binary bool) {
-	e.flushIfFull()
+	e.makeRoom(0)
 	e.raw(opening)
-	if binary = binary || !utf8.Valid(content); binary {
+	if binary = binary || !jsonbytes.ValidUTF8(content); binary {
 		e.raw(recordjson.Base64Suffix)
 	}
 	if content == nil {
 		e.raw(`":null`)
 		return
 	}
-	for e.raw(`":"`); len(content) > 0; e.flushIfFull() {
+	for e.raw(`":"`); len(content) > 0; {
 		n := min(len(content), pieceBytes)
+		e.makeRoom(n)
 		if binary {
 			e.out = base64.StdEncoding.AppendEncode(e.out, content[:n])
 		} else {
 			for n < len(content) && !utf8.RuneStart(content[n]) {
 				n++
 			}
-			e.out = escapeLineBreaks(appendEscaped(e.out, content[:n]), len(e.out))
+			e.out = escaper.Append(e.out, content[:n])
 		}
 		content = content[n:]
 	}
 	e.raw(`"`)
-}
-
-func appendEscaped(dst, text []byte) []byte {
-	const digits = "0123456789abcdef"
-	for ; ; text = text[1:] {
-		n := recordjson.PlainPrefix(text)
-		if dst, text = append(dst, text[:n]...), text[n:]; len(text) == 0 {
-			return dst
-		}
-		switch c := text[0]; c {
-		case '"', '\\':
-			dst = append(dst, '\\', c)
-		case '\n':
-			dst = append(dst, `\n`...)
-		default:
-			dst = append(dst, '\\', 'u', '0', '0', digits[c>>4], digits[c&15])
-		}
-	}
-}
-
-// lineBreaks are valid in a JSON string, but Python's line readers split at them.
-var lineBreaks = [...]struct{ raw, escaped []byte }{
-	{[]byte("\u0085"), []byte(`\u0085`)}, {[]byte("\u2028"), []byte(`\u2028`)}, {[]byte("\u2029"), []byte(`\u2029`)},
-}
-
-// escapeLineBreaks changes text[from:].
-func escapeLineBreaks(text []byte, from int) []byte {
-	for _, b := range lineBreaks {
-		if bytes.IndexByte(text[from:], b.raw[0]) >= 0 && bytes.Contains(text[from:], b.raw) {
-			text = append(text[:from], bytes.ReplaceAll(text[from:], b.raw, b.escaped)...)
-		}
-	}
-	return text
 }

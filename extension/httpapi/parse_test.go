@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -82,6 +83,7 @@ func TestRejectedRecordIsNamed(t *testing.T) {
 		`{"value":"v",}`:                      "expected a string",
 		`{"value":}`:                          "expected a value",
 		`{"value":NaN}`:                       "malformed value",
+		`{"value":1x}`:                        "malformed value",
 		`{"value":[1,]}`:                      "malformed value",
 		`{"value":"a` + "\t" + `"}`:           "unescaped",
 		`{"value":"C:\data"}`:                 "invalid escape",
@@ -161,7 +163,7 @@ func FuzzScanner(f *testing.F) {
 
 func TestEveryByteSurvivesEncodingAndParsing(t *testing.T) {
 	for b := range 256 {
-		for at := range 10 { // every place in a word of PlainPrefix, and behind it
+		for at := range 10 { // every place in a word of the escaper, and behind it
 			content := bytes.Repeat([]byte{'x'}, 10)
 			content[at] = byte(b)
 			want := extension.Record{Value: content, Headers: []record.Header{{Key: content}, {Key: []byte{}, Value: content}}, Timestamp: time.UnixMilli(5)}
@@ -193,6 +195,33 @@ func TestLongFieldsSurviveEncodingInPieces(t *testing.T) {
 		}
 		if got, err := parseRecords(line, true, destination{}); err != nil || !reflect.DeepEqual(got, []extension.Record{want}) {
 			t.Errorf("binary %v: the record changed (%v)", binary, err)
+		}
+	}
+}
+
+// FuzzBase64 compares the decoding in place with the encodings of the library.
+func FuzzBase64(f *testing.F) {
+	for size := range 70 {
+		f.Add(bytes.Repeat([]byte("\xfb\xff\x00Ringlog"), 7)[:size])
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, encoding := range []*base64.Encoding{base64.StdEncoding, base64.RawStdEncoding, base64.URLEncoding, base64.RawURLEncoding} {
+			body := `{"value_base64":"` + encoding.EncodeToString(data) + `"}`
+			if got, err := parseRecords([]byte(body), true, destination{}); err != nil || got[0].Value == nil || !bytes.Equal(got[0].Value, data) {
+				t.Errorf("%s: got %q, %v", body, show(got), err)
+			}
+		}
+	})
+}
+
+func TestNestingLimitIsExact(t *testing.T) {
+	for _, innermost := range []string{"", "1"} {
+		for depth, accepted := range map[int]bool{depthMax - 1: true, depthMax: true, depthMax + 1: false} {
+			value := strings.Repeat("[", depth) + innermost + strings.Repeat("]", depth)
+			got, err := parseRecords([]byte(`{"value":`+value+"}"), true, destination{})
+			if accepted != (err == nil) || accepted && string(got[0].Value) != value {
+				t.Errorf("%d levels around %q: got %s, %v", depth, innermost, show(got), err)
+			}
 		}
 	}
 }

@@ -173,14 +173,15 @@ func (s *Scanner) field(f field) ([]byte, error) {
 	return content, nil
 }
 
-// decodeBase64 accepts the standard and the URL alphabet, with or without padding.
+// decodeBase64 accepts the standard and the URL alphabet, with or without padding. It overwrites text.
 func decodeBase64(text []byte) ([]byte, error) {
-	text = bytes.TrimRight(text, "=\r\n")
-	decoded, err := base64.RawStdEncoding.AppendDecode([]byte{}, text)
-	if err != nil {
-		return base64.RawURLEncoding.AppendDecode(decoded[:0], text)
+	text = text[:len(bytes.TrimRight(text, "=\r\n"))] // TrimRight can return nil, which would be null
+	encoding := base64.RawStdEncoding
+	if bytes.IndexByte(text, '-') >= 0 || bytes.IndexByte(text, '_') >= 0 {
+		encoding = base64.RawURLEncoding
 	}
-	return decoded, nil
+	n, err := encoding.Decode(text, text) // it writes behind what it has read
+	return text[:n:n], err
 }
 
 // parseTime rejects numbers that are more likely seconds, microseconds or a date such as "20240131".

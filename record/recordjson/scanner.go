@@ -2,18 +2,20 @@ package recordjson
 
 import (
 	"bytes"
-	"encoding/binary"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/bits"
 	"strconv"
-	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"ringlog/internal/base/jsonbytes"
 )
 
 const binaryHint = `; put binary data into "key_base64" and "value_base64"`
+
+// indexDepthMax bounds the recursion where Limits does not.
+const indexDepthMax = 512
 
 var errEncoding = errors.New("the text is not valid UTF-8" + binaryHint)
 
@@ -134,62 +136,24 @@ func (s *Scanner) text() ([]byte, error) {
 	if !s.take('"') {
 		return nil, s.Expected("a string in double quotes")
 	}
-	for start, end := s.at, s.at; ; {
-		plain := s.data[s.at : s.at+PlainPrefix(s.data[s.at:])]
-		if !utf8.Valid(plain) {
-			return nil, errEncoding
-		}
-		if end != s.at {
-			copy(s.data[end:], plain)
-		}
-		switch end, s.at = end+len(plain), s.at+len(plain); {
-		case s.at == len(s.data):
-			return nil, errors.New("a string does not end")
-		case s.data[s.at] == '"':
-			s.at++
-			return s.data[start:end:end], nil
-		case s.data[s.at] != '\\':
-			return nil, fmt.Errorf("a string contains an unescaped %q", s.data[s.at])
-		}
-		r, err := s.escape()
-		if err != nil {
-			return nil, err
-		}
-		end += utf8.EncodeRune(s.data[end:], r) // never longer than its escape
+	rest := s.data[s.at:]
+	written, read := jsonbytes.Unescape(rest)
+	s.at += read
+	switch {
+	case !jsonbytes.ValidUTF8(rest[:written]):
+		return nil, errEncoding
+	case read == len(rest):
+		return nil, errors.New("a string does not end")
+	case rest[read] == '"':
+		s.at++
+		return rest[:written:written], nil
+	case rest[read] != '\\':
+		return nil, fmt.Errorf("a string contains an unescaped %q", rest[read])
 	}
-}
-
-func (s *Scanner) escape() (rune, error) {
-	if s.at+1 < len(s.data) {
-		if i := strings.IndexByte(`"\/bfnrt`, s.data[s.at+1]); i >= 0 {
-			s.at += 2
-			return rune("\"\\/\b\f\n\r\t"[i]), nil
-		}
+	if _, size := jsonbytes.DecodeEscape(rest[read:]); size > 1 {
+		return nil, errors.New("a string contains an unpaired surrogate" + binaryHint)
 	}
-	r, ok := s.codeUnit()
-	if !ok {
-		return 0, errors.New(`a string contains an invalid escape; write a backslash as \\`)
-	}
-	if utf16.IsSurrogate(r) {
-		low, _ := s.codeUnit()
-		if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-			return 0, errors.New("a string contains an unpaired surrogate" + binaryHint)
-		}
-	}
-	return r, nil
-}
-
-// codeUnit reads a \u escape.
-func (s *Scanner) codeUnit() (r rune, ok bool) {
-	digits, found := bytes.CutPrefix(s.data[s.at:], []byte(`\u`))
-	if !found || len(digits) < 4 {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(string(digits[:4]), 16, 16)
-	if err == nil {
-		s.at += 6
-	}
-	return rune(n), err == nil
+	return nil, errors.New(`a string contains an invalid escape; write a backslash as \\`)
 }
 
 // Content reads any value: nil for null, the characters of a string, and otherwise the JSON text as it was sent.
@@ -207,20 +171,38 @@ func (s *Scanner) Content() ([]byte, error) {
 // raw reads any value as the JSON text that was sent.
 func (s *Scanner) raw() ([]byte, error) {
 	s.Peek()
-	raw, err := s.delimit()
-	switch {
-	case err != nil:
-		return nil, err
-	case len(raw) == 0:
-		return nil, s.Expected("a value")
-	case !json.Valid(raw):
-		return nil, malformed(raw)
-	case !utf8.Valid(raw):
+	rest := s.data[s.at:]
+	index := jsonbytes.Index{DepthMax: cmp.Or(s.limits.Depth, indexDepthMax) - 1}
+	end := index.Scan(rest)
+	if end < 0 || end < len(rest) && !endsValue(rest[end]) {
+		var err error
+		if end, err = s.diagnose(); err != nil {
+			return nil, err
+		}
+	}
+	raw := rest[:end:end]
+	if !jsonbytes.ValidUTF8(raw) {
 		return nil, errEncoding
 	}
 	s.at, s.newlines = s.at+len(raw), s.newlines+bytes.Count(raw, []byte{'\n'})
 	return raw, nil
 }
+
+// diagnose finds the fault of the next value, or its end if it is only too deep for an Index.
+func (s *Scanner) diagnose() (end int, err error) {
+	raw, err := s.delimit()
+	switch {
+	case err != nil:
+		return 0, err
+	case len(raw) == 0:
+		return 0, s.Expected("a value")
+	case !json.Valid(raw):
+		return 0, malformed(raw)
+	}
+	return len(raw), nil
+}
+
+func endsValue(c byte) bool { return c == ',' || c == '}' || c == ']' || c <= ' ' }
 
 // delimit returns the unchecked text of the next value.
 func (s *Scanner) delimit() ([]byte, error) {
@@ -236,27 +218,11 @@ func (s *Scanner) delimit() ([]byte, error) {
 			if depth++; s.limits.Depth > 0 && depth > s.limits.Depth {
 				return nil, fmt.Errorf("a value is nested more than %d levels deep", s.limits.Depth)
 			}
-		case depth == 0 && (c == ',' || c == '}' || c == ']' || c <= ' '):
+		case depth == 0 && endsValue(c):
 			return rest[:i:i], nil
 		case c == '}' || c == ']':
 			depth--
 		}
 	}
 	return rest, nil
-}
-
-// PlainPrefix returns how many bytes at the start of text need no escape in a JSON string.
-func PlainPrefix(text []byte) (n int) {
-	const ones, highs = 0x0101010101010101, 0x8080808080808080
-	for ; n+8 <= len(text); n += 8 {
-		word := binary.LittleEndian.Uint64(text[n:])
-		// A subtraction sets the high bit of the first byte that is below ' ' or equals '"' or '\\'.
-		if special := ((word - ' '*ones) | ((word ^ '"'*ones) - ones) | ((word ^ '\\'*ones) - ones)) &^ word & highs; special != 0 {
-			return n + bits.TrailingZeros64(special)/8
-		}
-	}
-	for n < len(text) && text[n] >= ' ' && text[n] != '"' && text[n] != '\\' {
-		n++
-	}
-	return n
 }
