@@ -3,6 +3,7 @@ package schemas
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strconv"
@@ -42,18 +43,21 @@ func parseJSON(text []byte, bytesMax int) (*node, error) {
 	if !utf8.Valid(text) {
 		return nil, errors.New("the JSON is not UTF-8")
 	}
+	p, root := jsonParser{text: text, tokens: jsontext.NewDecoder(bytes.NewBuffer(text))}, new(node)
+	err := p.value(root, 0)
+	if err == nil && len(bytes.TrimLeft(text[p.tokens.InputOffset():], " \t\r\n")) == 0 {
+		return root, nil
+	}
 	if syntax, is := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); is {
 		return nil, fmt.Errorf("invalid JSON in line %d: %w", 1+bytes.Count(text[:syntax.Offset], []byte("\n")), syntax)
 	}
-	p, root := jsonParser{text: text, tokens: json.NewDecoder(bytes.NewReader(text))}, new(node)
-	p.tokens.UseNumber()
-	return root, p.value(root, 0)
+	return nil, err
 }
 
-// jsonParser reads a text that is known to be valid.
+// jsonParser builds nodes from tokens. Its errors assume valid syntax; parseJSON replaces them otherwise.
 type jsonParser struct {
 	text   []byte
-	tokens *json.Decoder
+	tokens *jsontext.Decoder
 	nodes  int
 }
 
@@ -62,49 +66,49 @@ func (p *jsonParser) value(n *node, depth int) error {
 		return errors.New("the JSON has too many values or is too deeply nested")
 	}
 	start := p.tokens.InputOffset()
-	token, err := p.tokens.Token()
-	switch token := token.(type) {
-	case bool:
-		n.kind, n.text = boolNode, strconv.FormatBool(token)
-	case string:
-		n.kind, n.text = stringNode, token
-	case json.Number:
-		if n.kind, n.text = numberNode, string(token); !numberSyntax().MatchString(n.text) {
-			return n.errorf("the number has too many digits")
-		}
-	case json.Delim:
-		if n.kind = arrayNode; token == '{' {
-			n.kind = objectNode
-		}
-		err = p.children(n, depth)
-	}
-	n.raw = bytes.TrimLeft(p.text[start:p.tokens.InputOffset()], " \t\r\n,:")
-	if replaced := strings.Count(n.text, "\ufffd"); replaced > 0 && replaced > bytes.Count(n.raw, []byte("\ufffd"))+bytes.Count(bytes.ToLower(n.raw), []byte(`\ufffd`)) {
+	token, err := p.tokens.ReadToken()
+	if syntax, is := errors.AsType[*jsontext.SyntacticError](err); is && syntax.Err == jsontext.ErrDuplicateName {
+		n.name = syntax.JSONPointer.LastToken()
+		return n.errorf("the field is repeated")
+	} else if err != nil { // the only other fault that valid syntax in UTF-8 can have
 		return n.errorf("the string has an unpaired surrogate")
 	}
+	switch token.Kind() {
+	case 't', 'f':
+		n.kind, n.text = boolNode, token.String()
+	case '"':
+		n.kind, n.text = stringNode, token.String()
+	case '0':
+		if n.kind, n.text = numberNode, token.String(); !numberSyntax().MatchString(n.text) {
+			return n.errorf("the number has too many digits")
+		}
+	case '[':
+		n.kind = arrayNode
+		err = p.children(n, depth, ']')
+	case '{':
+		n.kind = objectNode
+		err = p.children(n, depth, '}')
+	}
+	n.raw = bytes.TrimLeft(p.text[start:p.tokens.InputOffset()], " \t\r\n,:")
 	return err
 }
 
-func (p *jsonParser) children(n *node, depth int) error {
-	seen := map[string]bool{}
-	for p.tokens.More() {
-		child := &node{parent: n, name: strconv.Itoa(len(n.children))}
-		if n.kind == objectNode {
-			name := node{parent: n}
-			if err := p.value(&name, depth); err != nil {
-				return err
-			}
-			if child.name = name.text; seen[child.name] {
-				return child.errorf("the field is repeated")
-			}
-			seen[child.name] = true
+func (p *jsonParser) children(n *node, depth int, closing jsontext.Kind) error {
+	for p.tokens.PeekKind() != closing {
+		child := &node{parent: n}
+		if n.kind == arrayNode {
+			child.name = strconv.Itoa(len(n.children))
+		} else if err := p.value(child, depth); err != nil {
+			return err
+		} else {
+			*child = node{parent: n, name: child.text}
 		}
 		if err := p.value(child, depth+1); err != nil {
 			return err
 		}
 		n.children = append(n.children, child)
 	}
-	_, err := p.tokens.Token()
+	_, err := p.tokens.ReadToken()
 	return err
 }
 
