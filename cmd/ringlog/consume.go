@@ -4,13 +4,15 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
+	"runtime"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/goheap"
 )
 
 const readCommitted, readUncommitted = "read_committed", "read_uncommitted"
@@ -109,6 +111,7 @@ for --group, --isolation and --from.
 }
 
 func (app *application) consume(ctx context.Context, topics []string, f consumeFlags) error {
+	defer runtime.KeepAlive(goheap.TakeBallast()) // every record becomes garbage
 	from, until, err := app.consumeRange(f)
 	if err != nil {
 		return err
@@ -176,9 +179,7 @@ func (app *application) formatWriter(output *bufio.Writer, f consumeFlags) (func
 // for.
 func (app *application) recordWriter(output *bufio.Writer, keyDelimiter string) func(*kgo.Record) error {
 	if app.json {
-		encoder := json.NewEncoder(output)
-		encoder.SetEscapeHTML(false)
-		return func(record *kgo.Record) error { return encoder.Encode(toJSON(record)) }
+		return newJSONPrinter(output).print
 	}
 	return func(record *kgo.Record) error {
 		if keyDelimiter != "" {

@@ -154,20 +154,23 @@ func (c *consumeRun) addNewPartitions(fetches kgo.Fetches) {
 // takeRecords returns the records that lie within their spans, and advances the spans.
 func (c *consumeRun) takeRecords(fetches kgo.Fetches) []*kgo.Record {
 	records := make([]*kgo.Record, 0, fetches.NumRecords())
-	for record := range fetches.RecordsAll() {
-		at := topicPartition{record.Topic, record.Partition}
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		at := topicPartition{p.Topic, p.Partition}
 		span := c.spans[at]
 		if span == nil {
-			continue // finished already; the client had fetched ahead
+			return // finished already; the client had fetched ahead
 		}
-		if c.includes(at, span, record.Offset, record.Timestamp) {
-			records = append(records, record)
+		for _, record := range p.Records {
+			if c.includes(at, span, record.Offset, record.Timestamp) {
+				records = append(records, record)
+			}
+			span.next = record.Offset + 1
+			if span.next >= span.end {
+				c.finishSpan(at)
+				return
+			}
 		}
-		span.next = record.Offset + 1
-		if span.next >= span.end {
-			c.finishSpan(at)
-		}
-	}
+	})
 	return records
 }
 

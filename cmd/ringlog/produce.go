@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/recordline"
+	"ringlog/internal/base/goheap"
 )
 
 // produceFlags are what `ringlog produce` is told.
@@ -95,6 +97,7 @@ librdkafka's. To send keys, a librdkafka file must have that setting.`,
 }
 
 func (app *application) produce(ctx context.Context, topic string, f produceFlags) error {
+	defer runtime.KeepAlive(goheap.TakeBallast()) // every record becomes garbage
 	f.placement = app.placement(f)
 	options, err := f.options()
 	if err != nil {
@@ -150,8 +153,13 @@ func (app *application) send(ctx context.Context, client *kgo.Client, topic stri
 		}
 	})
 
+	noteProgress := func() {
+		if !progress.Load() { // a store for each record would move the cache line between two processors
+			progress.Store(true)
+		}
+	}
 	done := func(record *kgo.Record, err error) {
-		progress.Store(true)
+		noteProgress()
 		if err != nil {
 			stop(fmt.Errorf("sending to %s: %w", topic, refused.explain(err)))
 			return
@@ -163,7 +171,7 @@ func (app *application) send(ctx context.Context, client *kgo.Client, topic stri
 			return noPartition(topic, record.Partition, partitions)
 		}
 		record.Topic = topic
-		progress.Store(true)
+		noteProgress()
 		client.Produce(sending, record, done)
 		return nil
 	}
@@ -238,6 +246,7 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 	options := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec),
 		kgo.MaxBufferedBytes(max(produceBufferBytes, int(f.batchBytes))),
+		kgo.MaxBufferedRecords(produceBufferRecords),
 		kgo.BrokerMaxWriteBytes(max(100<<20, 2*f.batchBytes)),
 		kgo.ProducerLinger(f.linger),
 		// A command must end, and what it gave up it never sends again, so giving up

@@ -23,6 +23,9 @@ import (
 // produceBufferBytes bounds the records that wait to be sent, and again those in flight.
 const produceBufferBytes = 32 << 20
 
+// produceBufferRecords bounds small records, each of which takes about 200 bytes besides its data.
+const produceBufferRecords = 100_000
+
 // recordReader turns standard input into records. It checks what the broker would reject,
 // because the broker cannot name the line, and later lines would be stored by then.
 type recordReader struct {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"math"
 	"strings"
 	"testing"
@@ -51,15 +50,15 @@ func FuzzRecordAsJSON(f *testing.F) {
 		if millis < 0 || millis > math.MaxInt32*int64(1000) {
 			millis = 0
 		}
-		sent := &kgo.Record{Key: key, Value: value, Headers: []kgo.RecordHeader{{Key: name, Value: header}}, Timestamp: time.UnixMilli(millis).UTC(), Partition: 3, Offset: 7}
+		sent := &kgo.Record{Key: key, Value: value, Headers: []kgo.RecordHeader{{Key: name, Value: header}}, Timestamp: time.UnixMilli(millis).UTC(), Topic: "t", Partition: 3, Offset: 7}
 		for i, field := range []*[]byte{&sent.Key, &sent.Value, &sent.Headers[0].Value} {
 			if nulls>>i&1 == 1 {
 				*field = nil
 			}
 		}
-		line, err := json.Marshal(toJSON(sent))
-		if err != nil {
-			t.Fatal(err)
+		line, ok := new(jsonPrinter).appendLine(nil, sent)
+		if !ok {
+			t.Fatalf("%+v is left to the library", sent)
 		}
 		got, err := fromJSON(line, true)
 		if err != nil {
