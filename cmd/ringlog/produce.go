@@ -153,6 +153,9 @@ func (app *application) send(ctx context.Context, client *kgo.Client, topic stri
 		}
 	})
 
+	if records.input == "lines" && !records.schemas.encodesValues() {
+		records.recycler = newRecycler()
+	}
 	noteProgress := func() {
 		if !progress.Load() { // a store for each record would move the cache line between two processors
 			progress.Store(true)
@@ -165,6 +168,7 @@ func (app *application) send(ctx context.Context, client *kgo.Client, topic stri
 			return
 		}
 		receipt.add(record)
+		records.recycler.put(record) // not after a failure, when a request may still refer to it
 	}
 	send := func(record *kgo.Record) error {
 		if record.Partition >= 0 && !slices.Contains(partitions, record.Partition) {

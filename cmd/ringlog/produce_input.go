@@ -32,6 +32,7 @@ type recordReader struct {
 	produceFlags
 	topic     string
 	compacted bool
+	recycler  recycler
 }
 
 // readTopicLimits adopts the topic's limits. If they cannot be read, the broker enforces them.
@@ -146,7 +147,7 @@ func (r *recordReader) parse(text []byte) (*kgo.Record, error) {
 		}
 		return r.finish(record)
 	}
-	record := &kgo.Record{Partition: -1, Value: append([]byte{}, text...)} // empty, never null
+	record := r.recycler.take(text)
 	if r.keyDelimiter != "" {
 		var found bool
 		if record.Key, record.Value, found = bytes.Cut(record.Value, []byte(r.keyDelimiter)); !found {
