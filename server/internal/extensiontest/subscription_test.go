@@ -1,7 +1,9 @@
 package extensiontest
 
 import (
+	"bufio"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -9,8 +11,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/extension"
 	"ringlog/server/servertest"
@@ -97,7 +101,7 @@ func first(ctx context.Context, sub extension.Subscription) (extension.Delivery,
 	return r, err
 }
 
-func TestReadersTellAnUncleanElectionFromACleanOne(t *testing.T) {
+func TestReadersNoticeAnUncleanElectionButNoCleanOne(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -142,4 +146,91 @@ func TestReadersTellAnUncleanElectionFromACleanOne(t *testing.T) {
 	}
 	expect(sub, "kept")
 	expect(sub, "new") // not "lost", which the node may still have cached
+}
+
+func TestSubscribersOfAnotherNodeShareItsFetches(t *testing.T) {
+	t.Parallel()
+	const subscribers, count = 50, 20
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Settings: map[string]string{"admin-addr": "127.0.0.1:0"}})
+	check(cluster.Server(1).Log().CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 1, ReplicationFactor: 1}))
+	id := int(must(cluster.Server(1).Log().Partitions(ctx, "t"))[0].Leader)
+	leader, log := &fixture{TB: t, server: cluster.Server(id), http: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}, cluster.Server(id%3+1).Log()
+	offsets := make(chan int64, subscribers)
+	for range subscribers {
+		sub := must(log.Follow(ctx, extension.Selection{Topics: []string{"t"}, FromEarliest: true}))
+		go func() {
+			for r, err := range sub.Records(ctx) {
+				if err == nil {
+					offsets <- r.Offset
+				}
+			}
+		}()
+	}
+	for i := range int64(count) {
+		must(leader.server.Log().Append(ctx, "t", 0, values("x")...))
+		for range subscribers {
+			if got := <-offsets; got != i {
+				t.Fatalf("got offset %d, want %d", got, i)
+			}
+		}
+	}
+	var fetches float64
+	await(ctx, func() bool { fetches = leader.metric(`topic_fetches_total{topic="t"}`); return fetches >= count })
+	// Subscribers that start late resolve Earliest again.
+	if fetches > count+subscribers {
+		t.Errorf("%d records for %d subscribers took %v fetches", count, subscribers, fetches)
+	}
+}
+
+func TestSubscriptionsHideTransactionsUnlessAsked(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	check(f.log.CreateTopic(f.ctx, "t", extension.TopicConfig{}))
+	subs := map[string]extension.Subscription{
+		"bd":   must(f.log.Follow(f.ctx, extension.Selection{Topics: []string{"t"}})),
+		"abcd": must(f.log.Follow(f.ctx, extension.Selection{Topics: []string{"t"}, Uncommitted: true})),
+	}
+	producer := f.kafka(kgo.DefaultProduceTopic("t"), kgo.TransactionalID("x"), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+	for _, letter := range "abcd" {
+		check(producer.BeginTransaction())
+		check(producer.ProduceSync(f.ctx, kgo.StringRecord(strings.Repeat(string(letter), 100_000))).FirstErr())
+		check(producer.EndTransaction(f.ctx, letter == 'b' || letter == 'd'))
+	}
+	for want, sub := range subs {
+		got := ""
+		for !strings.HasSuffix(got, "d") {
+			got += string(must(first(f.ctx, sub)).Value[:1])
+		}
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestQuotaAndLoginApplyToEachSubscriber(t *testing.T) {
+	t.Parallel()
+	f := start(t, withSASL+"sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER|sasl.oauthbearer.allowed.algorithms=none|sasl.oauthbearer.clock.skew.seconds=0")
+	bearer := func(user string, lifetime time.Duration) string {
+		claims := fmt.Appendf(nil, `{"sub":%q,"exp":%d}`, user, time.Now().Add(lifetime).Unix())
+		return "Authorization: Bearer e30." + base64.RawURLEncoding.EncodeToString(claims) + "."
+	}
+	const tail = "GET /v1/topics/t/partitions/0/tail"
+	check(f.log.CreateTopic(f.ctx, "t", extension.TopicConfig{}))
+	setQuota(f.ctx, f.admin(), "limited", "consumer_byte_rate", 1)
+	limited, expiring := f.open(tail, nil, bearer("limited", time.Hour)), f.open(tail, nil, bearer("expiring", 10*time.Second))
+	defer limited.Body.Close()
+	defer expiring.Body.Close()
+	must(f.log.Append(f.ctx, "t", 0, values(strings.Repeat("x", 10_000), "second")...))
+	throttled := bufio.NewReader(limited.Body)
+	must(throttled.ReadString('}'))
+	f.expect(failure(429, "throttled"), tail, "", bearer("limited", time.Hour))
+	if events := string(must(io.ReadAll(expiring.Body))); !strings.Contains(events, "second") || !strings.Contains(events, `"unauthenticated"`) {
+		t.Errorf("a tail whose login expired ends with %q", events[max(len(events)-200, 0):])
+	}
+	check(f.server.Shutdown(f.ctx))
+	if events := string(must(io.ReadAll(throttled))); strings.Contains(events, `"throttled"`) || !strings.Contains(events, `"unavailable"`) {
+		t.Errorf("a tail over its quota ends with %q", events[max(len(events)-200, 0):])
+	}
 }
