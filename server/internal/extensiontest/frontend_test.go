@@ -157,7 +157,7 @@ func TestFramedRejectsBrowsers(t *testing.T) {
 		{"ECHO", "PUT /" + strings.Repeat("a", 100_000) + "\nquit\n", "<PUT /" + strings.Repeat("a", 100_000) + ">bye"},
 		{"SEMICOLON", "POST /;quit;" + rest, ""},
 		{"SEMICOLON", "GET /;quit;" + strings.Repeat("a", 10_000) + rest, ""}, // takes several reads
-		{"SEMICOLON", "OPTIONS /;quit;" + strings.Repeat("a", 100_000) + rest, ""},
+		{"SEMICOLON", "OPTIONS /;quit;" + strings.Repeat("a", 100_000), ""},   // too long to hold back
 		{"SEMICOLON", "GET /a;quit;", "<GET /a>bye"},
 		{"SEMICOLON", "PUT a b;quit;", "<PUT a b>bye"},
 		{"LENGTH", "POST /" + rest + strings.Repeat("\x04quit", 30), ""},
