@@ -8,6 +8,7 @@ package gateway
 // A flight is one read on a goroutine of its own, whose records become a chunk. There are two kinds. A watch waits at
 // the leader and then wakes its seats. It brings only a few records, and otherwise reports a backlog. A load brings up
 // to a page of a backlog, while its subscribers wait for it. A subscriber of many partitions thus loads one at a time.
+// If a load takes long, as it does without a leader, they go on with their other seats and it wakes them as a watch does.
 //
 // Nothing is queued for a subscriber, and no seat refers to a chunk. The cache can therefore drop any chunk at any
 // time, and a subscriber that has fallen behind loads its records again.
@@ -89,7 +90,7 @@ type flightKey struct {
 }
 
 type flight struct {
-	// seats wait for a watch. They are guarded by hub.mu.
+	// seats are woken at the end. They are guarded by hub.mu.
 	seats map[*seat]struct{}
 	// loaded is closed at the end of a load, and is nil for a watch.
 	loaded chan struct{}
@@ -165,7 +166,7 @@ func (h *hub) request(s *seat) (c *chunk, load *flight) {
 	}
 	watch := h.flights[watchKey]
 	if watch == nil && s.backlog {
-		load = &flight{loaded: make(chan struct{})}
+		load = &flight{seats: map[*seat]struct{}{}, loaded: make(chan struct{})}
 		h.flights[loadKey] = load
 		go h.fly(loadKey, load, s.loadBytes)
 		return nil, load
@@ -177,6 +178,17 @@ func (h *hub) request(s *seat) (c *chunk, load *flight) {
 	}
 	watch.seats[s], s.watch = struct{}{}, watch
 	return nil, nil
+}
+
+// wakeAfter makes a load wake a seat, as a watch does. It reports false if the load has ended.
+func (h *hub) wakeAfter(load *flight, s *seat) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if load.seats == nil {
+		return false
+	}
+	load.seats[s], s.watch = struct{}{}, load
+	return true
 }
 
 // fly does the read of a flight. A watch that has lost its seats goes on, because the next Await may want it.
@@ -204,6 +216,9 @@ func (h *hub) fly(key flightKey, f *flight, bytesMax int) {
 		close(f.loaded)
 	}
 	for s := range f.seats {
+		if key.load { // a seat must not keep the chunk alive
+			s.watch = &flight{err: f.err, resume: f.resume, found: f.found}
+		}
 		s.reader.readyLocked(s)
 	}
 	f.seats = nil

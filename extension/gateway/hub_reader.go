@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"ringlog/broker/admission"
 	"ringlog/extension"
@@ -12,6 +13,9 @@ import (
 
 // A seat's loads grow while it reads them to their end, and shrink when the cache drops one before that.
 const loadBytesMin, loadBytesFirst = admission.SmallBytes, 4 * admission.SmallBytes
+
+// loadWaitMax is how long one seat's load may hold up the reader's other seats.
+const loadWaitMax = time.Second
 
 // seat is a reader's position in a feed. It is in the reader's queue, in a watch, or in the hands of the reader.
 type seat struct {
@@ -106,6 +110,10 @@ func (r *reader) records(ctx context.Context, s *seat) (*chunk, []extension.Reco
 			}
 			select {
 			case <-load.loaded:
+			case <-time.After(loadWaitMax):
+				if r.hub.wakeAfter(load, s) {
+					return nil, nil, nil
+				}
 			case <-ctx.Done():
 				return nil, nil, context.Cause(ctx)
 			}

@@ -289,6 +289,33 @@ func TestBacklogLargerThanTheCacheArrivesInOrder(t *testing.T) {
 	})
 }
 
+func TestOfflinePartitionWithABacklogStopsNoOther(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		h.put("down", 0, "a", "b")
+		h.put("up", 0, "x")
+		sub := h.follow(extension.Selection{Cursors: []extension.Cursor{{Topic: "down"}, {Topic: "up", Offset: 1}}})
+		sub.(*subscription).seats()[0].backlog = true
+		down, _ := h.g.findTopic("down")
+		var online atomic.Bool
+		h.g.calls.fetch.serve = func(ctx context.Context, request message[fetchRequest]) (message[fetchResult], error) {
+			if request.Body.Topic == down.ID && !online.Load() {
+				return message[fetchResult]{}, broker.ErrNotLeader
+			}
+			return h.g.serveFetch(ctx, request)
+		}
+		h.put("up", 0, "y")
+		h.expect(sub, "up-0@1 y")
+		h.expect(sub, "unavailable")
+
+		h.loops.Go(func() {
+			<-time.After(operationTimeout / 2) // of simulated time
+			online.Store(true)
+		})
+		h.put("up", 0, "z")
+		h.expect(sub, "down-0@0 a", "down-0@1 b", "up-0@2 z")
+	})
+}
+
 func TestChunkOfAnotherHistoryIsNotShared(t *testing.T) {
 	c := &chunk{from: position{10, 1}, to: position{20, 3}}
 	for at, want := range map[position]bool{{10, 1}: true, {10, 2}: false, {10, 0}: true, {15, 3}: true, {15, 1}: false, {9, 1}: false, {20, 3}: false} {
