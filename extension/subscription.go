@@ -14,7 +14,8 @@ type Selection struct {
 	// Topics need Read.
 	Topics []string
 	// Match selects among the topics that the caller may read, without internal ones. A topic that becomes readable
-	// later begins at Latest, unless FromEarliest is set. Match is called from Follow and from the subscription's loop.
+	// later begins at Latest, unless FromEarliest is set. One that was readable before continues where it stopped.
+	// Match is called from Follow and from the subscription's loop.
 	Match func(topic string) bool
 	// FromEarliest starts the existing partitions of Topics and Match at Earliest instead of Latest.
 	FromEarliest bool

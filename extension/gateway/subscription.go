@@ -25,8 +25,7 @@ type subscription struct {
 	named     map[string]bool // selection.Topics
 
 	topics map[meta.TopicID]*followedTopic
-	// hidden has the topics that Match selects and the client may not read.
-	hidden map[meta.TopicID]string
+	hidden map[meta.TopicID]hiddenTopic
 	// catalog is the version of the topic list that topics reflects.
 	catalog uint64
 

@@ -31,6 +31,13 @@ type followedTopic struct {
 	whole bool
 }
 
+// hiddenTopic is a topic that Match selects and the client may not read.
+type hiddenTopic struct {
+	name string
+	// followed has the positions from before the client lost access, or is nil if it has never had any.
+	followed *followedTopic
+}
+
 type catalogEntry struct {
 	id         meta.TopicID
 	partitions int
@@ -87,7 +94,7 @@ func (s *session) followPatiently(ctx context.Context, selection extension.Selec
 
 func (s *session) follow(ctx context.Context, selection extension.Selection) (*subscription, error) {
 	sub := &subscription{session: s, selection: selection, budget: copyBudget{session: s}}
-	sub.named, sub.topics, sub.hidden = map[string]bool{}, map[meta.TopicID]*followedTopic{}, map[meta.TopicID]string{}
+	sub.named, sub.topics, sub.hidden = map[string]bool{}, map[meta.TopicID]*followedTopic{}, map[meta.TopicID]hiddenTopic{}
 	return sub, s.do(ctx, apistats.Fetch, operationTimeout, func(ctx context.Context) error {
 		if len(selection.Topics)+len(selection.Cursors) == 0 && selection.Match == nil {
 			return fail(extension.ErrInvalid, "a subscription needs Topics, Match or Cursors")
@@ -232,7 +239,7 @@ func (sub *subscription) selectTopics(image *meta.Image, offset int64) {
 		} else if sub.mayRead(topic.Name) {
 			sub.addTopic(topic, offset)
 		} else {
-			sub.hidden[topic.ID] = topic.Name
+			sub.hidden[topic.ID] = hiddenTopic{name: topic.Name}
 		}
 	}
 }
@@ -265,15 +272,27 @@ func (sub *subscription) checkAccess() error {
 		}
 	}
 	image := sub.session.g.Broker.Image()
-	for id, name := range sub.hidden {
+	for id, hidden := range sub.hidden {
 		if topic, exists := image.TopicByID(id); !exists {
 			delete(sub.hidden, id)
-		} else if sub.mayRead(name) {
+		} else if sub.mayRead(hidden.name) {
 			delete(sub.hidden, id)
-			sub.addTopic(topic, sub.start())
+			sub.reveal(topic, hidden.followed)
 		}
 	}
 	return nil
+}
+
+// reveal adds a topic that has become readable. If the subscription has followed it before, it continues there.
+func (sub *subscription) reveal(topic *meta.Topic, followed *followedTopic) {
+	if followed == nil {
+		sub.addTopic(topic, sub.start())
+		return
+	}
+	for partition, s := range followed.seats {
+		sub.addSeat(topic, partition, s.at)
+	}
+	sub.addTopic(topic, extension.Earliest) // partitions that were added meanwhile
 }
 
 // checkTopic fails unless a seat's topic still exists and the client may read it.
@@ -288,7 +307,7 @@ func (sub *subscription) checkTopic(s *seat) error {
 		if sub.mayRead(s.topic) {
 			return nil
 		}
-		sub.hidden[s.feed.topic] = s.topic
+		sub.hidden[s.feed.topic] = hiddenTopic{s.topic, sub.topics[s.feed.topic]}
 		return errDeselected
 	}
 	topic, err := sub.session.topic(meta.OpRead, s.topic)

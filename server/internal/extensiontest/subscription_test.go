@@ -91,6 +91,8 @@ func TestPatternCoversOnlyReadableTopics(t *testing.T) {
 	expect("a=4")
 	put("a", "5")
 	expect("a=5")
+	must(admin.CreateACLs(f.ctx, read("b")))
+	expect("b=secret") // it neither repeats nor skips a record
 }
 
 // first returns the next record of a subscription.
