@@ -44,7 +44,7 @@ func (s orderedSession) beforeRead(topic string, wait time.Duration) {
 
 func (s orderedSession) afterMessages(ctx context.Context) error {
 	err := s.pipeline.outbox.await(ctx)
-	if errors.Is(err, net.ErrClosed) {
+	if errors.Is(err, net.ErrClosed) || err != nil && s.pipeline.conn.Ended() { // ctx may end first
 		return errUnsent
 	}
 	return err
@@ -127,6 +127,7 @@ func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partiti
 }
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
+	s.beforeRead(topic, 0) // the positions are checked against the end of the log
 	if err := s.afterMessages(ctx); err != nil {
 		return err
 	}
@@ -157,7 +158,8 @@ func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, ac
 			released[i] = Acknowledgement{Receipt: acks[i].Receipt, Outcome: Release, Reason: errUnsent.Message}
 		}
 	}
-	results, err := s.Session.Acknowledge(ctx, group, topic, released...)
+	// ctx has usually ended with the connection.
+	results, err := s.Session.Acknowledge(context.WithoutCancel(ctx), group, topic, released...)
 	for i := range results {
 		if accepts(acks[i]) && results[i] == nil {
 			results[i] = errUnsent

@@ -115,6 +115,43 @@ func TestReadOnAnotherGoroutineSeesEarlierAppends(t *testing.T) {
 	exchange(t, conn, "\n\n", "1\n2\n")
 }
 
+func TestCommitOnAnotherGoroutineSeesEarlierAppends(t *testing.T) {
+	t.Parallel()
+	_, conn := serveLines(t, func(ctx context.Context, c *extension.Client, _ string, out *bufio.Writer) {
+		c.AppendThen("t", 0, nil, extension.Record{})
+		committed := make(chan error)
+		go func() { committed <- c.Commit(ctx, "g", "t", extension.Position{Offset: 1}) }()
+		fmt.Fprintln(out, <-committed)
+	})
+	exchange(t, conn, "\n", "<nil>\n")
+}
+
+func TestUnsentJobIsReleasedAtAnotherNodeWithAnEndedContext(t *testing.T) {
+	t.Parallel()
+	outcomes := make(chan error, 1)
+	request := extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}
+	settings := map[string]string{"ringlog.connections.stall.timeout.ms": "1000"}
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Settings: settings, Frontends: []extension.Frontend{
+		lines(func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+			ack := extension.Acknowledgement{Outcome: extension.Accept}
+			check(c.FetchJobs(ctx, request, func(job extension.Job) error { ack.Receipt = job.Receipt; return nil }))
+			flood(c) // the client does not read, so it is closed
+			<-ctx.Done()
+			results, err := c.Acknowledge(ctx, "g", "t", ack)
+			outcomes <- errors.Join(append(results, err)...)
+		})}})
+	ctx := t.Context()
+	check(cluster.Server(1).Log().CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 1, ReplicationFactor: 1}))
+	node := cluster.Server(int(must(cluster.Server(1).Log().Partitions(ctx, "t"))[0].Leader)%3 + 1)
+	must(node.Log().Append(ctx, "t", 0, extension.Record{}))
+	conn := must(net.Dial("tcp", node.FrontendAddr("HELD").String()))
+	defer conn.Close()
+	must(io.WriteString(conn, "\n"))
+	if err := <-outcomes; err == nil || !strings.Contains(err.Error(), "before earlier messages were written") {
+		t.Errorf("Acknowledge: %v", err)
+	}
+}
+
 func TestOfflinePartitionStopsNoSubscription(t *testing.T) {
 	t.Parallel()
 	appended := make(chan struct{})
