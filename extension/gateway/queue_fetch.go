@@ -58,7 +58,7 @@ type lockedPart struct {
 
 // FetchJobs implements extension.Queues.
 func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use func(extension.Job) error) error {
-	d := delivery{session: s, use: use, seen: map[receipt]bool{}}
+	d := delivery{session: s, group: r.Group, use: use, seen: map[receipt]bool{}}
 	r.Wait = min(max(r.Wait, 0), readWaitMax)
 	err := s.do(ctx, apistats.ShareFetch, r.Wait+operationTimeout, func(ctx context.Context) (err error) {
 		if r.JobsMax < 1 || r.JobsMax > jobsMax {
@@ -296,10 +296,11 @@ func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (
 // delivery reads the records of locked jobs, one page at a time.
 type delivery struct {
 	*session
+	group  string
 	topic  *broker.Topic
 	locked lockResult
 	use    func(extension.Job) error
-	// failed is a temporary error that further reads would meet too.
+	// failed is a temporary error or a loss of access, which further reads would meet too.
 	failed error
 	// seen has the jobs that were passed to use, and unreadable a renewal with the reason for those among them that had an error.
 	seen       map[receipt]bool
@@ -368,7 +369,13 @@ func (d *delivery) readFrom(ctx context.Context, part *lockedPart, offset int64,
 	if err == nil && page.Next <= offset {
 		err = fail(extension.ErrUnavailable, "offset %d could not be read in time", offset)
 	}
-	if errors.Is(err, extension.ErrUnavailable) || err != nil && ctx.Err() != nil {
+	if err == nil { // the read may have waited for newer ACLs, and has checked only those of the topic
+		if _, _, denied := d.worker(d.group, d.topic.Name); errors.Is(public(ctx, denied), extension.ErrDenied) {
+			err = public(ctx, denied)
+		}
+	}
+	revoked := errors.Is(err, extension.ErrDenied) || errors.Is(err, extension.ErrUnauthenticated)
+	if revoked || errors.Is(err, extension.ErrUnavailable) || err != nil && ctx.Err() != nil {
 		d.failed = err
 	}
 	return page, err

@@ -59,6 +59,8 @@ type fetchResult struct {
 	WithheldBytes int `json:",omitempty"`
 	// SourcesIndex is the leader's CopySourcesIndex.
 	SourcesIndex uint64 `json:",omitempty"`
+	// Access is the leader's after it has read the records. It is zero without records, and from releases up to 0.9.0.
+	Access accessVersion `json:",omitzero"`
 	// Epoch is the extension.Lineage.Epoch of Offset.
 	Epoch int32 `json:",omitempty"`
 }
@@ -265,6 +267,9 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 	if index := response.Body.SourcesIndex; err == nil && index != 0 {
 		err = g.Broker.AwaitIndex(ctx, index)
 	}
+	if err == nil {
+		err = g.awaitAccess(ctx, response.Body.Access)
+	}
 	return response, err
 }
 
@@ -347,6 +352,9 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 		result.Aborted = append(result.Aborted, abortedTransaction{a.ProducerID, a.First})
 	}
 	response.batches, result.SourcesIndex = [][]byte{bytes.Join(part.Batches, nil)}, g.Broker.CopySourcesIndex(topic)
+	if len(response.batches[0]) > 0 {
+		result.Access = g.accessVersion(g.Broker.Image())
+	}
 	return response, nil
 }
 

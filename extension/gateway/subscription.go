@@ -202,15 +202,17 @@ func (sub *subscription) nextPage(ctx context.Context, s *seat, buffer []extensi
 			return extension.Page{}, err
 		}
 		began := time.Now()
-		if err := cmp.Or(session.admit(), sub.checkTopic(s)); err != nil {
-			return extension.Page{}, err
-		}
 		heapMax := session.security.FetchBytesMax(session.clientID, copyBytesMax)
 		b.choose(&session.g.hub, c, records, heapMax)
 		held := sub.budget.tryHold(b.size)
 		if !held && b.size.count > 1 {
 			b.choose(&session.g.hub, c, records, min(heapMax, freeBatchBytes))
 			held = sub.budget.tryHold(b.size)
+		}
+		// The check follows the choice, so that it uses ACLs that are no older than any of the chosen chunks.
+		if err := cmp.Or(session.admit(), sub.checkTopic(s)); err != nil {
+			sub.budget.release()
+			return extension.Page{}, err
 		}
 		size := b.size
 		if !held {
