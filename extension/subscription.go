@@ -8,20 +8,24 @@ import (
 
 // Selection says which partitions a [Subscription] covers. It is the union of Topics, Match and Cursors.
 //
-// Topics and Match select by name. They include partitions and topics that are created later, from their first record.
+// Topics and Match select by name. They include partitions and topics that are created later, from offset 0, so a
+// loop fails with ErrOutOfRange if their records are deleted before it gets to them.
 // A topic that is missing or gets deleted is no failure, and one that is created again counts as a later topic.
 type Selection struct {
 	// Topics need Read.
 	Topics []string
 	// Match selects among the topics that the caller may read, without internal ones. A topic that becomes readable
-	// later begins at Latest, unless FromEarliest is set. One that was readable before continues where it stopped.
+	// later begins at Earliest. One that was readable before continues where it stopped.
 	// Match is called from Follow and from the subscription's loop.
 	Match func(topic string) bool
 	// FromEarliest starts the existing partitions of Topics and Match at Earliest instead of Latest.
 	FromEarliest bool
-	// Cursors are single partitions with their start, which may be Earliest or Latest. Follow fails if one does not
-	// exist or does not fit its Lineage. Unless Topics or Match selects its topic too, a loop fails with ErrNotFound
-	// when the topic is deleted, or with ErrOutOfRange if it has already been created again.
+	// Cursors are single partitions with their start, which may be Earliest or Latest. Unless Cursors is nil,
+	// the other partitions of Topics and Match start at Earliest, so that a resumed subscription misses no new one.
+	//
+	// If Topics or Match selects a cursor's topic too, the cursor is dropped when the topic has been deleted or
+	// created again. Otherwise Follow fails if it does not exist or does not fit its Lineage, and a loop fails with
+	// ErrNotFound when the topic is deleted, or with ErrOutOfRange if it has already been created again.
 	Cursors []Cursor
 	// Uncommitted includes the records of open and aborted transactions.
 	Uncommitted bool
@@ -43,7 +47,7 @@ type Subscription interface {
 	Records(ctx context.Context) iter.Seq2[Delivery, error]
 	// Pages yields the same records in pages of one partition each.
 	Pages(ctx context.Context) iter.Seq2[Page, error]
-	// Cursors returns the positions, sorted by topic and partition. It may be called in a loop.
+	// Cursors returns the positions, sorted by topic and partition. It never returns nil, and may be called in a loop.
 	Cursors() []Cursor
 }
 

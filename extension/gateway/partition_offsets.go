@@ -97,9 +97,9 @@ func (s *session) atLeader(ctx context.Context, api apistats.API, op meta.Operat
 func (g *Gateway) askLeader(ctx context.Context, call operation[offsetRequest, offsetResult], topic *broker.Topic, partition int32, at int64) (offsetResult, error) {
 	var response message[offsetResult]
 	err := g.retry(ctx, func() error {
-		now, err := g.current(topic)
+		leader, err := g.leaderOf(topic, partition)
 		if err == nil {
-			response, err = call.call(ctx, now.Partitions[partition].Leader, message[offsetRequest]{Body: offsetRequest{topic.ID, partition, at}})
+			response, err = call.call(ctx, leader, message[offsetRequest]{Body: offsetRequest{topic.ID, partition, at}})
 		}
 		return err
 	})

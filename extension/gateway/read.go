@@ -256,10 +256,10 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 	ctx, cancel := context.WithDeadline(ctx, until.Add(operationTimeout))
 	defer cancel()
 	err = g.retry(ctx, func() error {
-		now, err := g.current(topic)
+		leader, err := g.leaderOf(topic, request.Partition)
 		if err == nil {
 			request.Wait = max(time.Until(until), 0)
-			response, err = g.fetchFrom(ctx, now.Partitions[request.Partition].Leader, request)
+			response, err = g.fetchFrom(ctx, leader, request)
 		}
 		return err
 	})

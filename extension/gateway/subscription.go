@@ -90,7 +90,8 @@ func (sub *subscription) Pages(ctx context.Context) iter.Seq2[extension.Page, er
 }
 
 // Cursors implements extension.Subscription.
-func (sub *subscription) Cursors() (cursors []extension.Cursor) {
+func (sub *subscription) Cursors() []extension.Cursor {
+	cursors := []extension.Cursor{} // nil would not resume; see subscription.start
 	for _, s := range sub.seats() {
 		lineage := extension.Lineage{TopicID: s.feed.topic.String(), Epoch: s.at.epoch}
 		cursors = append(cursors, extension.Cursor{Topic: s.topic, Partition: s.feed.partition, Offset: s.at.offset, Lineage: lineage})

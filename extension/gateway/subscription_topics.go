@@ -128,21 +128,25 @@ func (sub *subscription) selectsByName() bool {
 	return len(sub.named) > 0 || sub.selection.Match != nil
 }
 
-// start is the offset for partitions that are older than the subscription's view of them.
+// start is the offset for the selected partitions that exist at Follow and have no cursor. A subscriber that resumes
+// from cursors has seen nothing of them.
 func (sub *subscription) start() int64 {
-	if sub.selection.FromEarliest {
+	if sub.selection.FromEarliest || sub.selection.Cursors != nil {
 		return extension.Earliest
 	}
 	return extension.Latest
 }
 
 func (sub *subscription) addCursor(c extension.Cursor) error {
+	if c.Offset < extension.Earliest {
+		return fail(extension.ErrInvalid, "offset %d is negative", c.Offset)
+	}
+	if sub.setAside(c) {
+		return nil
+	}
 	topic, err := sub.session.topic(meta.OpRead, c.Topic)
 	if err != nil {
 		return err
-	}
-	if c.Offset < extension.Earliest {
-		return fail(extension.ErrInvalid, "offset %d is negative", c.Offset)
 	}
 	if err := cmp.Or(checkTopicID(topic, c), checkPartition(topic, c.Partition)); err != nil {
 		return err
@@ -151,6 +155,35 @@ func (sub *subscription) addCursor(c extension.Cursor) error {
 		return fail(extension.ErrInvalid, "%s-%d has two cursors", c.Topic, c.Partition)
 	}
 	return nil
+}
+
+// setAside treats a cursor that Topics or Match covers as a running subscription would. It drops the cursor if its topic
+// has been deleted, and hides it if the client has lost access. It reports false if the cursor needs a seat.
+func (sub *subscription) setAside(c extension.Cursor) bool {
+	topic, err := sub.session.g.findTopic(c.Topic)
+	named := sub.named[c.Topic]
+	matched := !named && sub.selection.Match != nil && (err != nil || !topic.Internal) && sub.selection.Match(c.Topic)
+	switch {
+	case !named && !matched:
+		return false
+	case err != nil:
+		return errors.Is(err, extension.ErrNotFound)
+	case checkTopicID(topic, c) != nil:
+		return true
+	case named || sub.mayRead(c.Topic):
+		return false
+	}
+	if sub.hidden[topic.ID].followed == nil {
+		sub.hidden[topic.ID] = hiddenTopic{c.Topic, &followedTopic{seats: map[int32]*seat{}}}
+	}
+	if checkPartition(topic, c.Partition) == nil { // an error would describe a topic that the client may not read
+		at := startOf(c)
+		if at.offset == extension.Latest { // it would be resolved only after the grant
+			at.offset = extension.Earliest
+		}
+		sub.hidden[topic.ID].followed.seats[c.Partition] = &seat{at: at}
+	}
+	return true
 }
 
 // addSeat reports false if the partition has one already.
@@ -212,7 +245,7 @@ func (sub *subscription) refresh() (replaced <-chan struct{}, err error) {
 		if err := sub.checkAccess(); err != nil {
 			return nil, err
 		}
-		sub.selectTopics(image, extension.Earliest)
+		sub.selectTopics(image, 0) // unlike Earliest, 0 fails if records are deleted before they are read
 		sub.catalog = version
 	}
 	return replaced, nil
@@ -245,6 +278,9 @@ func (sub *subscription) selectTopics(image *meta.Image, offset int64) {
 }
 
 func (sub *subscription) addTopic(topic *meta.Topic, offset int64) {
+	if offset == 0 && topic.Mirror != nil { // its logs begin where those of its source do
+		offset = extension.Earliest
+	}
 	for partition := range int32(len(topic.Partitions)) {
 		sub.addSeat(topic, partition, position{offset: offset})
 	}
@@ -284,15 +320,14 @@ func (sub *subscription) checkAccess() error {
 }
 
 // reveal adds a topic that has become readable. If the subscription has followed it before, it continues there.
+// Other partitions begin at Earliest, because nobody knows where they ended at the time of the grant.
 func (sub *subscription) reveal(topic *meta.Topic, followed *followedTopic) {
-	if followed == nil {
-		sub.addTopic(topic, sub.start())
-		return
+	if followed != nil {
+		for partition, s := range followed.seats {
+			sub.addSeat(topic, partition, s.at)
+		}
 	}
-	for partition, s := range followed.seats {
-		sub.addSeat(topic, partition, s.at)
-	}
-	sub.addTopic(topic, extension.Earliest) // partitions that were added meanwhile
+	sub.addTopic(topic, extension.Earliest)
 }
 
 // checkTopic fails unless a seat's topic still exists and the client may read it.

@@ -50,6 +50,23 @@ func (g *Gateway) current(topic *broker.Topic) (*meta.Topic, error) {
 	return nil, fail(extension.ErrNotFound, "topic %s was deleted", topic.Name)
 }
 
+// leaderOf returns the present leader of a partition.
+func (g *Gateway) leaderOf(topic *broker.Topic, partition int32) (int32, error) {
+	now, err := g.current(topic)
+	if err != nil {
+		return meta.NoLeader, err
+	}
+	return requireLeader(now, partition)
+}
+
+func requireLeader(topic *meta.Topic, partition int32) (int32, error) {
+	leader := topic.Partitions[partition].Leader
+	if leader == meta.NoLeader {
+		return leader, fail(extension.ErrUnavailable, "partition %s-%d has no leader", topic.Name, partition)
+	}
+	return leader, nil
+}
+
 // CreateTopic implements extension.Log.
 func (s *session) CreateTopic(ctx context.Context, name string, config extension.TopicConfig) error {
 	return s.do(ctx, apistats.CreateTopics, operationTimeout, func(ctx context.Context) error {
