@@ -33,6 +33,7 @@ func (h *hubTest) alterAccess(command meta.AlterAccess) {
 }
 
 func TestNodeWithOlderACLsThanTheLeaderDeliversNothing(t *testing.T) {
+	errDelivered := errors.New("a job was delivered")
 	read := func(h *hubTest, s *session) error {
 		return s.Read(h.ctx, extension.ReadRequest{Topic: "t"}, func(extension.Page) error { return nil })
 	}
@@ -43,7 +44,7 @@ func TestNodeWithOlderACLsThanTheLeaderDeliversNothing(t *testing.T) {
 		return nil
 	}
 	fetchJobs := func(h *hubTest, s *session) error {
-		return s.FetchJobs(h.ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: time.Minute}, func(extension.Job) error { return nil })
+		return s.FetchJobs(h.ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: time.Minute}, func(extension.Job) error { return errDelivered })
 	}
 	for name, row := range map[string]struct {
 		read func(*hubTest, *session) error
@@ -56,12 +57,15 @@ func TestNodeWithOlderACLsThanTheLeaderDeliversNothing(t *testing.T) {
 		"Subscribe":             {subscribe, deny(meta.ACLTopic, "t"), true, extension.ErrDenied},
 		"FetchJobs":             {fetchJobs, deny(meta.ACLTopic, "t"), true, extension.ErrDenied},
 		"FetchJobs of a group":  {fetchJobs, deny(meta.ACLGroup, "g"), true, extension.ErrDenied},
+		"another group's ACL":   {fetchJobs, deny(meta.ACLGroup, "other"), true, errDelivered},
 		"another topic's ACL":   {read, deny(meta.ACLTopic, "other"), true, nil},
 		"cut off":               {read, deny(meta.ACLTopic, "t"), false, extension.ErrUnavailable},
 		"cut off with the same": {read, nil, false, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withHub(t, func(h *hubTest) {
+				h.put("t", 0, "first")
+				mustSucceed(t, (&session{g: h.g}).FetchJobs(h.ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: time.Minute}, func(extension.Job) error { return nil }))
 				h.put("t", 0, "secret")
 				h.g.calls.fetch.serve = func(ctx context.Context, request message[fetchRequest]) (message[fetchResult], error) {
 					response, err := h.g.serveFetch(ctx, request)
