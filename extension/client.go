@@ -14,8 +14,9 @@ type Client struct {
 // AppendThen is Append without the wait, so that pipelined requests share commits. Only the handler may call it.
 //
 // Each partition gets a connection's records in order, also through a failover. Later operations of the handler wait
-// for them, so a read sees them. On other goroutines, a read waits only for appends to its own topics and a long poll
-// for none, so an offline partition stops no subscription. The records must not change until then is called.
+// for them, so a read sees them. So do writes, Commit, Trim and an Acknowledge that accepts or rejects a job, on any
+// goroutine. A read on another goroutine waits only for appends to its own topics and a long poll for none, so an
+// offline partition stops no subscription. The records must not change until then is called.
 //
 // then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
 // in order, but possibly on another goroutine and concurrently with the handler of a later request.

@@ -7,7 +7,9 @@ package extension
 //	a write or login                   all
 //	a read on another goroutine        those to its topics
 //	a long poll on another goroutine   none
-//	Acknowledge, Commit, Trim                                      all
+//	an acceptance, Commit, Trim        all                         all
+//	a rejection                        all
+//	a renewal or a release             none
 //
 // A subscription thus goes on while an append waits for an offline partition. A long poll gets the appended records
 // when they arrive. The first row is beforeOperation, which the broker calls for every operation.
@@ -71,7 +73,7 @@ func (s orderedSession) DeleteTopic(ctx context.Context, name string) error {
 }
 
 func (s orderedSession) Trim(ctx context.Context, topic string, partition int32, offset int64) (int64, error) {
-	s.beforeRead(topic, 0)
+	s.pipeline.storeNow()
 	if err := s.afterMessages(ctx); err != nil {
 		return 0, err
 	}
@@ -127,7 +129,7 @@ func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partiti
 }
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
-	s.beforeRead(topic, 0) // the positions are checked against the end of the log
+	s.pipeline.storeNow()
 	if err := s.afterMessages(ctx); err != nil {
 		return err
 	}
@@ -141,6 +143,10 @@ func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use f
 
 // Acknowledge releases the jobs to accept if a message was lost, since that may have been one of them.
 func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, acks ...Acknowledgement) ([]error, error) {
+	endsJob := func(a Acknowledgement) bool { return a.Outcome == Accept || a.Outcome == Reject }
+	if slices.ContainsFunc(acks, endsJob) {
+		s.pipeline.storeNow() // an earlier append may be the job's output
+	}
 	accepts := func(a Acknowledgement) bool { return a.Outcome == Accept }
 	if !slices.ContainsFunc(acks, accepts) {
 		return s.Session.Acknowledge(ctx, group, topic, acks...)

@@ -60,11 +60,7 @@ func TestUnsentJobIsNotAccepted(t *testing.T) {
 	t.Parallel()
 	outcomes := make(chan string, 1)
 	f := start(t, "ringlog.connections.stall.timeout.ms=1000", lines(func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
-		var job extension.Job
-		check(c.FetchJobs(ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}, func(j extension.Job) error {
-			job = j
-			return nil
-		}))
+		job := fetchJob(ctx, c)
 		flood(c) // the client does not read, so it is closed
 		ctx = context.WithoutCancel(ctx)
 		results, err := c.Acknowledge(ctx, "g", "t", extension.Acknowledgement{Receipt: job.Receipt, Outcome: extension.Accept})
@@ -81,12 +77,7 @@ func TestUnsentJobIsNotAccepted(t *testing.T) {
 	case <-f.ctx.Done():
 		t.Fatal("a client that does not read was not closed")
 	}
-	deliveries := 0
-	check(f.log.FetchJobs(f.ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}, func(job extension.Job) error {
-		deliveries = job.DeliveryCount
-		return nil
-	}))
-	if deliveries != 2 {
+	if deliveries := fetchJob(f.ctx, f.log).DeliveryCount; deliveries != 2 {
 		t.Errorf("the next worker got delivery %d", deliveries)
 	}
 }
@@ -124,6 +115,54 @@ func TestCommitOnAnotherGoroutineSeesEarlierAppends(t *testing.T) {
 		fmt.Fprintln(out, <-committed)
 	})
 	exchange(t, conn, "\n", "<nil>\n")
+}
+
+func TestInputIsGivenUpOnlyAfterEarlierAppends(t *testing.T) {
+	t.Parallel()
+	for _, operation := range []string{"accept", "reject", "commit", "trim"} {
+		t.Run(operation, func(t *testing.T) {
+			t.Parallel()
+			logs := make(chan extension.Log, 1)
+			f, conn := serveLines(t, func(ctx context.Context, c *extension.Client, _ string, out *bufio.Writer) {
+				log := <-logs // unlike c, it does not wait for the append
+				ack := extension.Acknowledgement{Receipt: fetchJob(ctx, c).Receipt, Outcome: extension.Accept}
+				check(c.Commit(ctx, "c", "t", extension.Position{})) // the first commit is slow
+				c.AppendThen("output", 0, nil, extension.Record{})
+				done := make(chan error)
+				go func() {
+					var results []error
+					var err error
+					switch operation {
+					case "reject":
+						ack.Outcome = extension.Reject
+						fallthrough
+					case "accept":
+						results, err = c.Acknowledge(ctx, "g", "t", ack)
+					case "commit":
+						err = c.Commit(ctx, "c", "t", extension.Position{Offset: 1})
+					case "trim":
+						_, err = c.Trim(ctx, "t", 0, 1)
+					}
+					done <- errors.Join(append(results, err)...)
+				}()
+				err := <-done
+				_, end, readErr := log.Offsets(ctx, "output", 0)
+				fmt.Fprintln(out, end, errors.Join(err, readErr))
+			})
+			logs <- f.log
+			must(f.log.Append(f.ctx, "t", 0, extension.Record{}))
+			exchange(t, conn, "\n", "1 <nil>\n")
+		})
+	}
+}
+
+// fetchJob waits for the next job of the queue g in the topic t.
+func fetchJob(ctx context.Context, log extension.Log) (job extension.Job) {
+	check(log.FetchJobs(ctx, extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}, func(j extension.Job) error {
+		job = j
+		return nil
+	}))
+	return job
 }
 
 func TestUnsentJobIsReleasedAtAnotherNodeWithAnEndedContext(t *testing.T) {
