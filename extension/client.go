@@ -40,8 +40,10 @@ func (c *Client) closeOnFailure(_ *bufio.Writer, _ []Position, err error) {
 // A lone message leaves at once, and those that are sent during a write share the next one. Send waits while 64 KiB are
 // waiting for a slow client, and for a handler that has flushed part of its response.
 //
-// Acknowledge, Commit and Trim wait until earlier messages are written to the socket. If the connection ends first,
-// they fail with ErrUnavailable, and Acknowledge releases the jobs that it was to accept.
+// Commit, Trim and an Acknowledge that accepts a job wait until the client's TCP stack has acknowledged earlier
+// messages, or on platforms other than Linux until they are written to the socket. If the connection ends first, they
+// fail with ErrUnavailable, and Acknowledge releases the jobs that it was to accept. A client that dies still loses
+// what is in its own receive buffer, which only acknowledgements in the protocol can prevent.
 func (c *Client) Send(message []byte) error { return c.pipeline.send(message) }
 
 // Go runs f on a new goroutine. ctx ends with the connection, and a panic closes only the connection. Any goroutine may

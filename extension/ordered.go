@@ -29,7 +29,7 @@ type orderedSession struct {
 	pipeline *pipeline
 }
 
-var errUnsent = &Error{Code: ErrUnavailable, Message: "the connection ended before earlier messages were written to it", Record: -1}
+var errUnsent = &Error{Code: ErrUnavailable, Message: "the connection ended before the client received earlier messages", Record: -1}
 
 func (p *pipeline) beforeOperation() {
 	if p.appending(func(string) bool { return true }) && p.inHandler() {
@@ -44,12 +44,18 @@ func (s orderedSession) beforeRead(topic string, wait time.Duration) {
 	}
 }
 
-func (s orderedSession) afterMessages(ctx context.Context) error {
-	err := s.pipeline.outbox.await(ctx)
-	if errors.Is(err, net.ErrClosed) || err != nil && s.pipeline.conn.Ended() { // ctx may end first
-		return errUnsent
+// afterMessages waits until the client has received the earlier messages, and returns the context for the operation.
+func (s orderedSession) afterMessages(ctx context.Context) (context.Context, error) {
+	wasLive := ctx.Err() == nil
+	err := s.pipeline.awaitMessages(ctx)
+	ended := s.pipeline.conn.Ended()
+	switch {
+	case errors.Is(err, net.ErrClosed) || err != nil && ended: // ctx may end first
+		return ctx, errUnsent
+	case ended && wasLive: // the client took its messages and left during the wait
+		return context.WithoutCancel(ctx), nil
 	}
-	return err
+	return ctx, err
 }
 
 func (s orderedSession) Login(ctx context.Context, credentials Credentials) error {
@@ -74,7 +80,8 @@ func (s orderedSession) DeleteTopic(ctx context.Context, name string) error {
 
 func (s orderedSession) Trim(ctx context.Context, topic string, partition int32, offset int64) (int64, error) {
 	s.pipeline.storeNow()
-	if err := s.afterMessages(ctx); err != nil {
+	ctx, err := s.afterMessages(ctx)
+	if err != nil {
 		return 0, err
 	}
 	return s.Session.Trim(ctx, topic, partition, offset)
@@ -130,7 +137,8 @@ func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partiti
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
 	s.pipeline.storeNow()
-	if err := s.afterMessages(ctx); err != nil {
+	ctx, err := s.afterMessages(ctx)
+	if err != nil {
 		return err
 	}
 	return s.Session.Commit(ctx, group, topic, positions...)
@@ -151,7 +159,7 @@ func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, ac
 	if !slices.ContainsFunc(acks, accepts) {
 		return s.Session.Acknowledge(ctx, group, topic, acks...)
 	}
-	err := s.afterMessages(ctx)
+	ctx, err := s.afterMessages(ctx)
 	if err == nil {
 		return s.Session.Acknowledge(ctx, group, topic, acks...)
 	}

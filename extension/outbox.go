@@ -7,7 +7,8 @@ package extension
 //	               └───┘ written: all that was put meanwhile is the next write
 //
 // A lone message therefore leaves at once, and batches grow with the load. The connection may end before it has written
-// what put has accepted, so whoever depends on that calls await.
+// what put has accepted, so whoever depends on that calls await. A written message can still be lost in the socket's
+// send buffer, which awaitReceived rules out.
 
 import (
 	"context"
@@ -31,10 +32,10 @@ type outbox struct {
 	waiting *[]byte   // the next batch, or nil
 	writing [1][]byte // what the connection has; nil if idle
 	pooled  *[]byte   // the batch in writing, unless that is a caller's message
-	// accepted and written count bytes since the connection began.
-	accepted, written int64
-	failed            bool          // the connection takes no more
-	changed           chan struct{} // closed after the next write; nil if nobody waits
+	// accepted, written and received count bytes since the connection began. Only awaitReceived advances the last.
+	accepted, written, received int64
+	failed                      bool          // the connection takes no more
+	changed                     chan struct{} // closed after the next write; nil if nobody waits
 }
 
 func (o *outbox) init(conn Conn) { o.conn, o.release = conn, o.onWritten }
@@ -145,6 +146,24 @@ func (o *outbox) await(ctx context.Context) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.awaitLocked(ctx)
+}
+
+// awaitReceived is await, and then waits for the client's TCP stack. It makes no system call without a new message.
+func (o *outbox) awaitReceived(ctx context.Context) error {
+	o.mu.Lock()
+	end, received := o.accepted, o.received
+	err := o.awaitLocked(ctx)
+	o.mu.Unlock()
+	if err != nil || received >= end {
+		return err
+	}
+	if err := o.conn.AwaitReceived(ctx); err != nil {
+		return err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.received = max(o.received, end)
+	return nil
 }
 
 func (o *outbox) awaitLocked(ctx context.Context) error {

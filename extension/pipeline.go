@@ -52,6 +52,8 @@ type pipeline struct {
 	ctx  context.Context // of the connection
 
 	outbox outbox
+	// hasSent is set by the first Send or Flush. Until then, outbox has taken only what overflowed the response buffer.
+	hasSent atomic.Bool
 	// handler is the goroutineID of the running handler. It is 0 between requests, and while that goroutine may call
 	// the functions of AppendThen, which must not touch response.
 	handler atomic.Uint64
@@ -222,6 +224,9 @@ func (p *pipeline) Write(data []byte) (int, error) {
 		text, p.marked = data[1:], false
 	}
 	if !p.holding {
+		if len(data) < responseBufferBytes {
+			p.hasSent.Store(true)
+		}
 		if err := p.flush(text); err != nil {
 			return 0, err
 		}
@@ -412,7 +417,25 @@ func (p *pipeline) send(message []byte) error {
 		return err
 	}
 	defer func() { <-p.sending }()
+	p.hasSent.Store(true)
 	return p.outbox.put(message)
+}
+
+// awaitMessages waits until the client has received what was sent or flushed. A handler in the middle of an ordinary
+// large response has done neither, and its client may delay the TCP acknowledgement while it waits for the rest.
+func (p *pipeline) awaitMessages(ctx context.Context) error {
+	if !p.hasSent.Load() && p.inHandler() && p.hasUnflushedText() {
+		return p.outbox.await(ctx)
+	}
+	return p.outbox.awaitReceived(ctx)
+}
+
+// hasUnflushedText reports whether the response buffer holds text. REQUIRES: called by the handler.
+func (p *pipeline) hasUnflushedText() bool {
+	if p.marked {
+		return p.response.Buffered() > 1
+	}
+	return p.response.Buffered() > 0
 }
 
 func (p *pipeline) lockSending() error {

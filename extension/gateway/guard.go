@@ -142,6 +142,10 @@ func (c *guardedConn) Mute(until time.Time) { c.Conn.(frontend.SecureConn).Mute(
 
 func (c *guardedConn) Ended() bool { return c.Conn.(interface{ Ended() bool }).Ended() }
 
+func (c *guardedConn) AwaitReceived(ctx context.Context) error {
+	return c.Conn.(interface{ AwaitReceived(context.Context) error }).AwaitReceived(ctx)
+}
+
 func (c *guardedConn) Go(f func(context.Context)) { go c.contained(func() { f(c.ctx) })() }
 
 func (c *guardedConn) Turn(onTurn func()) frontend.Turn {

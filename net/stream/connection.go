@@ -87,6 +87,7 @@ type connection struct {
 
 	// progress is what the sweep goroutine watches.
 	progress progress
+	receipts receipts
 
 	// silent is the connection's place among those that never sent a whole frame.
 	silent silentPlace
@@ -217,6 +218,7 @@ func (c *connection) finishReplies(reason error) {
 		seen = writes
 		timer.Reset(c.listener.options.WriteTimeout)
 	}
+	c.keepReceipts()
 	if (errors.Is(reason, ErrShutdown) || c.listener.options.ResetUnanswered) && !c.writer.answered {
 		reset(c.socket)
 		c.notifyIfIdle(reason)
@@ -350,6 +352,7 @@ func (c *connection) Close(reason error) {
 	case !first:
 	case heavy:
 		c.memoryCancel()
+		c.keepReceipts()
 		c.notifyClose()
 		_ = c.socket.Close() // nobody is left to tell
 		c.wakeReader()

@@ -91,6 +91,9 @@ func (c *connection) overdue(now time.Time) error {
 	} else if writes%2 == 1 && sinceWrite > writeTimeout {
 		return fmt.Errorf("%w: a batch of replies took %v", ErrSlowReader, sinceWrite)
 	}
+	if err := c.receiptOverdue(now); err != nil {
+		return err
+	}
 	reads, frames := p.reads.Load(), p.frames.Load()
 	idle := p.seen.reads.unchanged(now, reads)
 	unfinished := p.seen.frames.unchanged(now, frames)

@@ -11,3 +11,14 @@ func (c *connection) bytesTaken() (bytes uint64) {
 	})
 	return bytes
 }
+
+// bytesQueued returns how many written bytes the peer has yet to acknowledge, or 0 if that is unknown.
+// REQUIRES: the connection is heavy.
+func (c *connection) bytesQueued() (bytes uint64, open bool) {
+	err := c.raw.Control(func(descriptor uintptr) {
+		if queued, err := unix.IoctlGetUint32(int(descriptor), unix.SIOCOUTQ); err == nil {
+			bytes = uint64(queued)
+		}
+	})
+	return bytes, err == nil
+}

@@ -186,7 +186,7 @@ func TestUnsentJobIsReleasedAtAnotherNodeWithAnEndedContext(t *testing.T) {
 	conn := must(net.Dial("tcp", node.FrontendAddr("HELD").String()))
 	defer conn.Close()
 	must(io.WriteString(conn, "\n"))
-	if err := <-outcomes; err == nil || !strings.Contains(err.Error(), "before earlier messages were written") {
+	if err := <-outcomes; err == nil || !strings.Contains(err.Error(), "before the client received earlier messages") {
 		t.Errorf("Acknowledge: %v", err)
 	}
 }
