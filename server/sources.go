@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/extension"
 	"ringlog/internal/auth/jaas"
 	"ringlog/internal/auth/kerberos"
 	"ringlog/internal/base/kafkaconf"
@@ -23,12 +24,15 @@ type Sources struct {
 	Environment []string
 	// Overrides are "name=value"; later ones win.
 	Overrides []string
+	// Frontends become Config.Frontends before validation, which rejects TLS and SASL settings that apply to no listener.
+	Frontends []extension.Frontend
 }
 
 // LoadConfig returns the configuration that `ringlog serve` would have in this process, with settings in place of its
-// --set flags. It reads the environment, and its Logger writes to standard error at the configured log-level.
-func LoadConfig(settings ...string) (Config, error) {
-	config, err := Sources{Environment: os.Environ(), Overrides: settings}.Load()
+// --set flags, and with further frontends. It reads the environment, and its Logger writes to standard error at the
+// configured log-level.
+func LoadConfig(settings []string, frontends ...extension.Frontend) (Config, error) {
+	config, err := Sources{Environment: os.Environ(), Overrides: settings, Frontends: frontends}.Load()
 	config.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: config.LogLevel}))
 	return config, err
 }
@@ -64,7 +68,7 @@ func (s Sources) loadFiles(image *containerImage, paths ...string) (Config, erro
 		}
 	}
 	variables := readVariables(s.Environment)
-	file := Config{providers: s.findProviders(files, variables), clockFile: clockFileOf(s.Environment), image: image}
+	file := Config{providers: s.findProviders(files, variables), clockFile: clockFileOf(s.Environment), image: image, Frontends: s.Frontends}
 	file.kerberos = kerberos.EnvironmentOf(s.Environment)
 	file.loginFile, file.notes.loginFileErr = jaas.ReadFile(s.Environment)
 	for _, f := range files {

@@ -21,7 +21,7 @@ func main() {
 }
 
 func run(ctx context.Context, dir, note string, out io.Writer) (err error) {
-	config, err := server.LoadConfig("data-dir="+dir, "kafka-addr=127.0.0.1:0", "admin-addr=off", "memory=64MiB")
+	config, err := server.LoadConfig([]string{"data-dir=" + dir, "kafka-addr=127.0.0.1:0", "admin-addr=off", "memory=64MiB"})
 	if err != nil {
 		return err
 	}
