@@ -28,6 +28,15 @@ func (c *Client) AppendThen(topic string, partition int32, then func(response *b
 	c.pipeline.appendThen(Write{Topic: topic, Partition: partition, Records: records}, then)
 }
 
+// AppendBatch is Append for records that are stored together or not at all, with no other records between them. They form
+// one batch, so it fails with ErrTooLarge if they exceed 1 MiB or the topic's max.message.bytes. It rejects AnyPartition.
+func (c *Client) AppendBatch(ctx context.Context, topic string, partition int32, records ...Record) ([]Position, error) {
+	c.pipeline.storeNow()
+	writes := []Write{{Topic: topic, Partition: partition, Records: records, OneBatch: true}}
+	c.pipeline.conn.AppendAll(ctx, writes)
+	return writes[0].Stored, writes[0].Err
+}
+
 func (c *Client) closeOnFailure(_ *bufio.Writer, _ []Position, err error) {
 	if err != nil {
 		c.pipeline.conn.Close(err)

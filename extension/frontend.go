@@ -85,6 +85,8 @@ type Write struct {
 	Topic     string
 	Partition int32
 	Records   []Record
+	// OneBatch makes the write that of [Client.AppendBatch].
+	OneBatch bool
 
 	Stored []Position
 	Err    error

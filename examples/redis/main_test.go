@@ -165,6 +165,18 @@ func TestTransactionIsOneBatch(t *testing.T) {
 	}
 }
 
+// Several batches could be stored in part, or with another client's entries between them.
+func TestTransactionBeyondTheTopicsBatchLimitStoresNothing(t *testing.T) {
+	c := dial(t, start(t, map[string]string{"message.max.bytes": "4096"}))
+	entry := largeAdd(1500)
+	c.expect("MULTI\n"+entry+entry+"EXEC\n", "+OK +QUEUED +QUEUED *2 $3 1-0 $3 2-0 ")
+	io.WriteString(c, "MULTI\n"+entry+entry+entry+"EXEC\nXLEN s\nQUIT\n")
+	got, _ := io.ReadAll(c)
+	if !regexp.MustCompile(`QUEUED\r\n-ERR .*max.message.bytes.*\n:2\r\n`).Match(got) {
+		t.Errorf("got %q", got)
+	}
+}
+
 // batchSizes receives the number of records in each batch that a consumer reads.
 type batchSizes chan int
 

@@ -33,7 +33,7 @@ func (c *connection) continueTransaction(ctx context.Context, command string, ar
 	switch command {
 	case "EXEC":
 		c.transaction = nil
-		return t.commit(ctx, c, out)
+		return t.commit(ctx, c.Client, out)
 	case "DISCARD":
 		c.transaction = nil
 		out.Write(redcon.AppendOK(nil))
@@ -66,14 +66,14 @@ func (t *transaction) queue(command string, args [][]byte, bytes int) error {
 	return nil
 }
 
-// commit uses Append, because AppendThen would add the records to a batch that earlier commands may have nearly filled.
-func (t *transaction) commit(ctx context.Context, session extension.Session, out *bufio.Writer) (err error) {
+// commit uses AppendBatch, because Append and AppendThen may spread records over several batches.
+func (t *transaction) commit(ctx context.Context, client *extension.Client, out *bufio.Writer) (err error) {
 	if t.failed {
 		return errDiscarded
 	}
 	var stored []extension.Position
 	if len(t.records) > 0 {
-		if stored, err = session.Append(ctx, t.stream, 0, t.records...); err != nil {
+		if stored, err = client.AppendBatch(ctx, t.stream, 0, t.records...); err != nil {
 			return err
 		}
 	}

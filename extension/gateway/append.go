@@ -140,6 +140,11 @@ func (a *appending) add(topic *broker.Topic, w *extension.Write) error {
 	if err != nil || len(w.Records) == 0 {
 		return err
 	}
+	if w.OneBatch {
+		if err := a.checkOneBatch(topic, w); err != nil {
+			return err
+		}
+	}
 	if err := a.security.Spend(security.ProduceRate, a.clientID, bytes); err != nil {
 		return err
 	}
@@ -156,6 +161,24 @@ func (a *appending) add(topic *broker.Topic, w *extension.Write) error {
 		}
 		l.entries = append(l.entries, laneEntry{w, i})
 		w.Stored[i] = extension.Position{Partition: partition, Offset: -1}
+	}
+	return nil
+}
+
+// checkOneBatch builds the batch on trial, because its size depends on the deltas between its records.
+func (a *appending) checkOneBatch(topic *broker.Topic, w *extension.Write) error {
+	if w.Partition == extension.AnyPartition {
+		return fail(extension.ErrInvalid, "a batch belongs to one partition, which the write must name")
+	}
+	trial := &lane{topic: topic, entries: make([]laneEntry, len(w.Records))}
+	for i := range trial.entries {
+		trial.entries[i] = laneEntry{w, i}
+	}
+	b := a.build(trial)
+	defer recycleBuilder(b)
+	if b.Count() < len(w.Records) {
+		return fail(extension.ErrTooLarge, "only %d of %d records fit in one batch, which has at most %d bytes; max.message.bytes of the topic is %d",
+			b.Count(), len(w.Records), batchBytesMax, topic.Config.MessageBytesMax)
 	}
 	return nil
 }
@@ -300,9 +323,7 @@ func (a *appending) send(ctx context.Context, leader int32, lanes []*lane) {
 			continue
 		}
 		count := built[i].Count()
-		if built[i].PlainBytes() <= batchBytesMax {
-			builders.Put(built[i])
-		}
+		recycleBuilder(built[i])
 		if results[i].Err != nil {
 			l.err = results[i].Err
 			continue
@@ -342,7 +363,13 @@ func (a *appending) call(ctx context.Context, leader int32, lanes []*lane) ([]*r
 
 var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 
-// build returns a builder with as many of a lane's records as fit one batch.
+func recycleBuilder(b *record.Builder) {
+	if b.PlainBytes() <= batchBytesMax {
+		builders.Put(b)
+	}
+}
+
+// build returns a builder with as many of a lane's records as fit one batch. A write with OneBatch begins a batch.
 func (a *appending) build(l *lane) *record.Builder {
 	b := builders.Get().(*record.Builder)
 	var options record.BuilderOptions
@@ -353,7 +380,8 @@ func (a *appending) build(l *lane) *record.Builder {
 	limit := min(int(l.topic.Config.MessageBytesMax), batchBytesMax)
 	for _, e := range l.entries {
 		r := &e.write.Records[e.index]
-		if b.Count() > 0 && b.PlainBytes()+recordBytes(r)+deltaBytesMax > limit {
+		beginsBatch := e.index == 0 && e.write.OneBatch
+		if b.Count() > 0 && (beginsBatch || b.PlainBytes()+recordBytes(r)+deltaBytesMax > limit) {
 			break
 		}
 		b.Append(timestampOf(r, a.nowMillis), r.Key, r.Value, r.Headers...)
