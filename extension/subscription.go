@@ -48,6 +48,7 @@ type Subscription interface {
 	// Pages yields the same records in pages of one partition each.
 	Pages(ctx context.Context) iter.Seq2[Page, error]
 	// Cursors returns the positions, sorted by topic and partition. It never returns nil, and may be called in a loop.
+	// It includes the positions in topics of Match that were readable and no longer are.
 	Cursors() []Cursor
 }
 

@@ -104,3 +104,35 @@ func TestAccessDigestCoversUsersAndTokensButNotQuotas(t *testing.T) {
 		t.Error("a quota changes the digest")
 	}
 }
+
+func TestCursorsKeepThePositionsOfATopicWhileReadIsRevoked(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		h.put("a", 0, "first")
+		selection := extension.Selection{Match: func(string) bool { return true }, FromEarliest: true}
+		sub, err := h.restricted().Follow(h.ctx, selection)
+		mustSucceed(t, err)
+		next := func() string {
+			for r, err := range sub.Records(h.ctx) {
+				mustSucceed(t, err)
+				return string(r.Value)
+			}
+			return ""
+		}
+		resume := func() {
+			selection.Cursors = sub.Cursors()
+			sub, err = h.restricted().Follow(h.ctx, selection)
+			mustSucceed(t, err)
+		}
+		next()
+		h.alterAccess(meta.AlterAccess{AddACLs: deny(meta.ACLTopic, "a")})
+		h.put("b", 0, "other")
+		next()
+		resume()
+		h.alterAccess(meta.AlterAccess{RemoveACLs: deny(meta.ACLTopic, "a")})
+		resume()
+		h.put("a", 0, "second")
+		if got := next(); got != "second" {
+			t.Errorf("got %q, want the second record", got)
+		}
+	})
+}

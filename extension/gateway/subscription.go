@@ -92,10 +92,23 @@ func (sub *subscription) Pages(ctx context.Context) iter.Seq2[extension.Page, er
 // Cursors implements extension.Subscription.
 func (sub *subscription) Cursors() []extension.Cursor {
 	cursors := []extension.Cursor{} // nil would not resume; see subscription.start
-	for _, s := range sub.seats() {
-		lineage := extension.Lineage{TopicID: s.feed.topic.String(), Epoch: s.at.epoch}
-		cursors = append(cursors, extension.Cursor{Topic: s.topic, Partition: s.feed.partition, Offset: s.at.offset, Lineage: lineage})
+	add := func(id meta.TopicID, topic string, partition int32, at position) {
+		lineage := extension.Lineage{TopicID: id.String(), Epoch: at.epoch}
+		cursors = append(cursors, extension.Cursor{Topic: topic, Partition: partition, Offset: at.offset, Lineage: lineage})
 	}
+	for _, s := range sub.seats() {
+		add(s.feed.topic, s.topic, s.feed.partition, s.at)
+	}
+	for id, hidden := range sub.hidden {
+		if hidden.followed != nil && hidden.known {
+			for partition, s := range hidden.followed.seats {
+				add(id, hidden.name, partition, s.at)
+			}
+		}
+	}
+	slices.SortFunc(cursors, func(a, b extension.Cursor) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	return cursors
 }
 

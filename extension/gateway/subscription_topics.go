@@ -36,6 +36,8 @@ type hiddenTopic struct {
 	name string
 	// followed has the positions from before the client lost access, or is nil if it has never had any.
 	followed *followedTopic
+	// known is set if the client has seen the topic's id. Otherwise a cursor would tell it that the topic exists.
+	known bool
 }
 
 type catalogEntry struct {
@@ -174,7 +176,7 @@ func (sub *subscription) setAside(c extension.Cursor) bool {
 		return false
 	}
 	if sub.hidden[topic.ID].followed == nil {
-		sub.hidden[topic.ID] = hiddenTopic{c.Topic, &followedTopic{seats: map[int32]*seat{}}}
+		sub.hidden[topic.ID] = hiddenTopic{c.Topic, &followedTopic{seats: map[int32]*seat{}}, c.Lineage.TopicID != ""}
 	}
 	if checkPartition(topic, c.Partition) == nil { // an error would describe a topic that the client may not read
 		at := startOf(c)
@@ -342,7 +344,7 @@ func (sub *subscription) checkTopic(s *seat) error {
 		if sub.mayRead(s.topic) {
 			return nil
 		}
-		sub.hidden[s.feed.topic] = hiddenTopic{s.topic, sub.topics[s.feed.topic]}
+		sub.hidden[s.feed.topic] = hiddenTopic{s.topic, sub.topics[s.feed.topic], true}
 		return errDeselected
 	}
 	topic, err := sub.session.topic(meta.OpRead, s.topic)

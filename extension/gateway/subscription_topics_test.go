@@ -65,8 +65,10 @@ func TestGrantSkipsNoRecordAndKeepsSavedCursors(t *testing.T) {
 		mustSucceed(t, err)
 		resumed, err := h.restricted().Follow(h.ctx, extension.Selection{Match: matchAll, Cursors: saved})
 		mustSucceed(t, err)
-		if cursors := resumed.Cursors(); len(cursors) > 0 {
-			t.Errorf("an unreadable topic is followed: %v", cursors)
+		guessed, err := h.restricted().Follow(h.ctx, extension.Selection{Match: matchAll, Cursors: []extension.Cursor{{Topic: "t"}}})
+		mustSucceed(t, err)
+		if cursors := append(fresh.Cursors(), guessed.Cursors()...); len(cursors) > 0 {
+			t.Errorf("an unreadable topic is disclosed: %v", cursors)
 		}
 		h.alterAccess(meta.AlterAccess{RemoveACLs: deny(meta.ACLTopic, "t")})
 		h.put("t", 0, "after")
