@@ -42,7 +42,7 @@ type Handler func(ctx context.Context, request []byte, response *bufio.Writer) e
 
 // Pipelined returns a Frontend.Protocol that calls a handler for the requests of each connection, one after another.
 // It calls open when a client connects; the client's session can be used from its first request on. It panics if
-// framing is invalid.
+// framing is invalid. It closes a connection that begins with an HTTP request; see [Conn.RejectHTTP].
 func Pipelined(framing Framing, open func(*Client) Handler) frontend.Protocol {
 	p := newFramed(framing, open)
 	p.opensAtOnce = true
@@ -83,6 +83,7 @@ func (p *framed) PrefixBytes() int { return max(p.lengthBytes, 1) }
 
 func (p *framed) NewSession(conn frontend.Conn) frontend.Session {
 	s := &framedSession{framed: p, conn: conn.(Conn), running: p.opensAtOnce, arrived: make(chan struct{}, 1)}
+	s.conn.RejectHTTP()
 	s.pipeline.init(s.conn)
 	if s.running {
 		s.conn.Go(s.run)

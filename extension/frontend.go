@@ -23,9 +23,6 @@ type Frontend struct {
 	Addr string
 	// Protocol serves a framed protocol, and is usually made by [Pipelined]. Its NewSession receives a [Conn].
 	Protocol frontend.Protocol
-	// AllowHTTP is for a Protocol that begins with an HTTP request, such as WebSocket. Without it, such a connection is
-	// closed, because any web page can make a browser send commands in the path or the body of a request.
-	AllowHTTP bool
 	// HTTP serves one HTTP request. The session is valid until it returns.
 	HTTP func(http.ResponseWriter, *http.Request, Session)
 }
@@ -78,6 +75,9 @@ type Conn interface {
 	// BeforeOperation makes each operation of the Session call f first, on the caller's goroutine. A frontend that
 	// collects writes for AppendAll stores them there. Call it in NewSession.
 	BeforeOperation(f func())
+	// RejectHTTP closes the connection if it begins with an HTTP request, because any web page can make a browser send
+	// commands in the path or the body of one. Call it in NewSession, as [Pipelined] and [Framed] do.
+	RejectHTTP()
 }
 
 // Write has the arguments and the results of one Append.

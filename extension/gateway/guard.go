@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"ringlog/buffer"
@@ -77,6 +78,9 @@ func (s *guardedSession) Receive(frame *buffer.Buffer, data []byte) (err error) 
 	return s.inner.Receive(frame, data)
 }
 
+// RejectsHTTP implements stream.HTTPRejecter.
+func (s *guardedSession) RejectsHTTP() bool { return s.conn.rejectsHTTP.Load() }
+
 func (s *guardedSession) InputEnded() {
 	s.conn.endInput()
 	defer s.conn.contain(nil)
@@ -102,7 +106,8 @@ type guardedConn struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	// endInput ends session.input.
-	endInput context.CancelFunc
+	endInput    context.CancelFunc
+	rejectsHTTP atomic.Bool
 }
 
 // contain is deferred. After a panic it closes the connection and sets *err, unless err is nil.
@@ -129,6 +134,8 @@ func (c *guardedConn) contained(f func()) func() {
 func (c *guardedConn) Session() extension.Session { return &c.session }
 
 func (c *guardedConn) BeforeOperation(f func()) { c.session.before = f }
+
+func (c *guardedConn) RejectHTTP() { c.rejectsHTTP.Store(true) }
 
 func (c *guardedConn) AppendAll(ctx context.Context, writes []extension.Write) {
 	c.session.appendAll(ctx, writes)

@@ -41,7 +41,7 @@ func (g *Gateway) Listen(ctx context.Context, addr string, f extension.Frontend,
 		return p.listenHTTP(ctx, addr, f.HTTP, options)
 	}
 	options.Protocol, options.NewSender, options.HalfClose = &guardedProtocol{p, f.Protocol}, nil, true
-	options.EarlyPush, options.RejectHTTP, options.WriteTimeoutByProgress = true, !f.AllowHTTP, true
+	options.EarlyPush, options.WriteTimeoutByProgress = true, true
 	options.InFlightRequestsMax, options.InFlightBytesPerConnectionMax = inFlightRequestsMax, inFlightBytesMax
 	options.LoopFrameBytesMax = 0 // the default, since an added frontend may parse slowly
 	options.FrameBytesMax, options.OversizedFrames = min(options.FrameBytesMax, stream.FrameBytesMaxOf(options.Pool.LimitBytes())), false

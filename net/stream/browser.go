@@ -1,7 +1,7 @@
 package stream
 
-// Any web page can make a browser send an HTTP request to a port, with commands in its path and its body. With
-// Options.RejectHTTP, the reader matches the first bytes of a connection against a request line, whatever the framing:
+// Any web page can make a browser send an HTTP request to a port, with commands in its path and its body. For an
+// HTTPRejecter, the reader matches the first bytes of a connection against a request line, whatever the framing:
 //
 //	method ─" "─▶ slash ─"/"─▶ target ─" "─▶ version ─"HTTP/1.1\r"─▶ isHTTP
 //	   └────────────┴────────────┴─────────────┴── any other byte ──▶ notHTTP
@@ -29,6 +29,14 @@ const (
 )
 
 var errHTTPRequest = fmt.Errorf("%w: the client sent an HTTP request", frontend.ErrMalformed)
+
+// HTTPRejecter is a session that can have its connection closed if that begins with an HTTP request line. It requires
+// that Options.Loops is not set.
+type HTTPRejecter interface {
+	frontend.Splitter
+	// RejectsHTTP is called once, after NewSession.
+	RejectsHTTP() bool
+}
 
 type httpState uint8
 

@@ -269,6 +269,9 @@ func (l *Listener) admit(socket *net.TCPConn, secured *tlsConn, read []byte) {
 	c.session = l.options.Protocol.NewSession(c)
 	c.splitter, _ = c.session.(frontend.Splitter)
 	c.partial, _ = c.session.(frontend.PartialReceiver)
+	if s, ok := c.session.(HTTPRejecter); ok && s.RejectsHTTP() {
+		c.reader.requestLine.state = inMethod
+	}
 	if l.options.Loops == nil && delay == 0 && !c.needsHandshake() {
 		c.start(socket)
 		return

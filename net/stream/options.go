@@ -92,10 +92,6 @@ type Options struct {
 	// a second goroutine, and requires that Loops is not set.
 	EarlyPush bool
 
-	// RejectHTTP closes a connection that begins with an HTTP request line; see browser.go. It requires that Loops is not
-	// set, and that sessions are a frontend.Splitter.
-	RejectHTTP bool
-
 	// Loops carry the connections that are light. Default none: every connection has
 	// goroutines of its own from the start. Package loop sets it.
 	Loops Loops

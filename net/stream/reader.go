@@ -96,9 +96,6 @@ type reader struct {
 func (r *reader) init(c *connection) {
 	r.connection = c
 	r.readAhead = readAheadBytesMin
-	if c.listener.options.RejectHTTP {
-		r.requestLine.state = inMethod
-	}
 }
 
 // run receives frames until the connection ends and returns the reason, and

@@ -149,7 +149,7 @@ func TestFramedRejectsBrowsers(t *testing.T) {
 		extension.Frontend{Name: "SEMICOLON", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: ";"})},
 		extension.Frontend{Name: "LENGTH", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{LengthBytes: 1})},
 		extension.Frontend{Name: "RAW", Addr: "127.0.0.1:0", Protocol: panicking{}},
-		extension.Frontend{Name: "UPGRADE", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: "\n"}), AllowHTTP: true})
+		extension.Frontend{Name: "WRAPPED", Addr: "127.0.0.1:0", Protocol: struct{ frontend.Protocol }{echo(extension.Framing{Delimiter: ";"})}})
 	const rest = " HTTP/1.1\r\nHost: x\r\n\r\n"
 	for _, row := range [][3]string{
 		{"ECHO", "POST /a?b" + rest + "quit\n", ""},
@@ -161,8 +161,7 @@ func TestFramedRejectsBrowsers(t *testing.T) {
 		{"SEMICOLON", "GET /a;quit;", "<GET /a>bye"},
 		{"SEMICOLON", "PUT a b;quit;", "<PUT a b>bye"},
 		{"LENGTH", "POST /" + rest + strings.Repeat("\x04quit", 30), ""},
-		{"RAW", "POST /" + rest, ""},
-		{"UPGRADE", "GET / HTTP/1.1\r\nquit\n", "<GET / HTTP/1.1\r>bye"},
+		{"WRAPPED", "POST /;quit;" + rest, ""},
 	} {
 		conn := f.dial(row[0])
 		_, _ = io.WriteString(conn, row[1]) // fails if the broker hangs up
@@ -170,6 +169,9 @@ func TestFramedRejectsBrowsers(t *testing.T) {
 			t.Errorf("%s, %.50q: got %.50q, want %.50q", row[0], row[1], got, row[2])
 		}
 	}
+
+	const upgrade = "GET / HTTP/1.1\r\n" // a protocol with its own framing may speak HTTP
+	exchange(t, f.dial("RAW"), upgrade, strings.Repeat("ok", len(upgrade)))
 
 	conn := f.dial("SEMICOLON") // a request line with a pause in it
 	exchange(t, conn, "POST /;", "<POST />")
