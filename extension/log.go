@@ -33,7 +33,7 @@ type Log interface {
 	Follow(ctx context.Context, selection Selection) (Subscription, error)
 	// Await waits until one of up to 1,000 partitions has a committed record at or after its cursor, and returns the
 	// index of such a cursor. It returns -1 if there is none after wait. It needs Read on each topic.
-	// It waits for a missing topic to be created, unless the cursor has a Lineage.
+	// It fails with ErrNotFound if a topic is missing or gets deleted. To wait for a topic, use Follow.
 	Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error)
 
 	// Offsets returns the offsets between which lie all records of a partition that are committed at the time of the

@@ -48,13 +48,11 @@ func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...exte
 type cursorWait struct {
 	session *session
 	cursors []extension.Cursor
-	// topics has nil for a missing topic, and missed is set if the topic has been missing at any time.
-	topics []*broker.Topic
-	missed []bool
+	topics  []*broker.Topic
 }
 
 func (s *session) newCursorWait(cursors []extension.Cursor) *cursorWait {
-	return &cursorWait{session: s, cursors: cursors, topics: make([]*broker.Topic, len(cursors)), missed: make([]bool, len(cursors))}
+	return &cursorWait{session: s, cursors: cursors, topics: make([]*broker.Topic, len(cursors))}
 }
 
 // wait returns the index of a cursor that has a record, or -1 and no error when ctx ends.
@@ -83,16 +81,12 @@ func (w *cursorWait) resolve() error {
 func (w *cursorWait) resolveCursor(i int) error {
 	c := w.cursors[i]
 	topic, err := w.session.topic(meta.OpRead, c.Topic)
-	missing := errors.Is(err, extension.ErrNotFound) && c.Lineage.TopicID == ""
 	switch {
-	case err != nil && !missing:
+	case err != nil:
 		return err
 	case c.Offset < 0 && c.Offset != extension.Earliest:
 		return fail(extension.ErrInvalid, "cannot wait at offset %d of %s-%d: give an offset or Earliest", c.Offset, c.Topic, c.Partition)
-	case missing:
-		w.topics[i], w.missed[i] = nil, true
-		return nil
-	case c.Offset > 0 && (w.missed[i] || w.topics[i] != nil && w.topics[i].ID != topic.ID):
+	case c.Offset > 0 && w.topics[i] != nil && w.topics[i].ID != topic.ID:
 		return errRecreated(topic, c.Partition)
 	}
 	w.topics[i] = topic
@@ -108,12 +102,10 @@ func (w *cursorWait) watch(ctx context.Context) (int, error) {
 	r := w.session.g.hub.newReader()
 	seats, indexes := make([]*seat, 0, len(w.cursors)), make(map[*seat]int, len(w.cursors))
 	for i, c := range w.cursors {
-		if w.topics[i] != nil {
-			s := w.session.newSeat(w.topics[i].Topic, c.Partition, startOf(c), false)
-			s.loadBytes = loadBytesMin
-			seats, indexes[s] = append(seats, s), i
-			r.add(s)
-		}
+		s := w.session.newSeat(w.topics[i].Topic, c.Partition, startOf(c), false)
+		s.loadBytes = loadBytesMin
+		seats, indexes[s] = append(seats, s), i
+		r.add(s)
 	}
 	defer r.remove(seats...)
 	check := time.NewTicker(fetchWaitMax)
@@ -125,7 +117,7 @@ func (w *cursorWait) watch(ctx context.Context) (int, error) {
 				continue
 			}
 			i := indexes[s]
-			if err := cmp.Or(w.session.admit(), w.resolveCursor(i)); err != nil || w.topics[i] == nil || w.topics[i].ID != s.feed.topic {
+			if err := cmp.Or(w.session.admit(), w.resolveCursor(i)); err != nil || w.topics[i].ID != s.feed.topic {
 				return -1, err
 			}
 			if err != nil {
@@ -164,8 +156,8 @@ func (w *cursorWait) scan(ctx context.Context) (int, error) {
 	reads.SetLimit(leaderCallsMax)
 	for i, c := range w.cursors {
 		topic, at := w.topics[i], startOf(c)
-		if topic == nil || ctx.Err() != nil {
-			continue
+		if ctx.Err() != nil {
+			break
 		}
 		reads.Go(func() error {
 			var holding admission.Holding

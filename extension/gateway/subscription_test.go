@@ -325,13 +325,13 @@ func TestChunkOfAnotherHistoryIsNotShared(t *testing.T) {
 	}
 }
 
-func TestAwaitKeepsItsWatchesAndWaitsForMissingTopics(t *testing.T) {
+func TestAwaitKeepsItsWatches(t *testing.T) {
 	withHub(t, func(h *hubTest) {
 		const rounds = 20
-		cursors := []extension.Cursor{{Topic: "missing", Offset: extension.Earliest}}
+		var cursors []extension.Cursor
 		for i := range 100 {
 			cursors = append(cursors, extension.Cursor{Topic: fmt.Sprint("t", i)})
-			mustSucceed(t, h.log.CreateTopic(h.ctx, cursors[i+1].Topic, extension.TopicConfig{}))
+			mustSucceed(t, h.log.CreateTopic(h.ctx, cursors[i].Topic, extension.TopicConfig{}))
 		}
 		for i := rounds; i >= 0; i-- {
 			h.loops.Go(func() {
@@ -346,6 +346,24 @@ func TestAwaitKeepsItsWatchesAndWaitsForMissingTopics(t *testing.T) {
 		}
 		if fetches := h.fetches.Load(); fetches > int64(len(cursors)+2*rounds) {
 			t.Errorf("%d waits at %d cursors took %d fetches", rounds, len(cursors), fetches)
+		}
+	})
+}
+
+func TestAwaitFailsForAMissingTopic(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		h.put("ready", 0, "x")
+		for _, wait := range []time.Duration{0, time.Minute} {
+			if _, err := h.log.Await(h.ctx, wait, extension.Cursor{Topic: "ready"}, extension.Cursor{Topic: "missing"}); !errors.Is(err, extension.ErrNotFound) {
+				t.Errorf("a wait of %v: %v", wait, err)
+			}
+		}
+		h.loops.Go(func() {
+			synctest.Wait()
+			mustSucceed(t, h.log.DeleteTopic(h.ctx, "ready"))
+		})
+		if _, err := h.log.Await(h.ctx, time.Minute, extension.Cursor{Topic: "ready", Offset: 1}); !errors.Is(err, extension.ErrNotFound) {
+			t.Errorf("a topic that is deleted during the wait: %v", err)
 		}
 	})
 }
