@@ -61,7 +61,11 @@ type Delivery struct {
 
 // Lineage identifies the records that precede an offset. Offsets are used again when a topic is deleted and created
 // again, and when an unclean election or a restore truncates a log. A read that passes on the Lineage of the previous
-// page then fails with ErrOutOfRange, instead of skipping the new records. The zero value is not checked.
+// page then fails with ErrOutOfRange, instead of skipping the new records.
+//
+// The zero value is checked only if the offset is the last that the session has returned for the partition, as the Next
+// of a Read or the offset after a record of Subscribe. Such a read fails once, unless the session itself has deleted
+// the topic. Pass the Lineage if an offset outlives its session, or several readers of a partition share one.
 type Lineage struct {
 	// TopicID differs for each topic that has had the name.
 	TopicID string

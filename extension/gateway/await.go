@@ -20,6 +20,7 @@ const cursorsMax = 1000
 // Await implements extension.Log.
 func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...extension.Cursor) (int, error) {
 	ready := -1
+	cursors = s.withLineage(cursors...)
 	wait = min(max(wait, 0), readWaitMax)
 	err := s.do(ctx, apistats.Fetch, wait+operationTimeout, func(ctx context.Context) (err error) {
 		if len(cursors) < 1 || len(cursors) > cursorsMax {
@@ -41,7 +42,7 @@ func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...exte
 		}
 		return err
 	})
-	return ready, err
+	return ready, s.unmarkReported(err, cursors...)
 }
 
 // cursorWait is one call of Await.

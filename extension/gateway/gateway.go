@@ -57,6 +57,7 @@ type Gateway struct {
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 	hub        hub
 	catalog    catalog
+	localMarks marks
 	digested   atomic.Pointer[digestedAccess]
 
 	draining, closing context.Context

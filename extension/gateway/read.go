@@ -67,6 +67,16 @@ type fetchResult struct {
 
 // Read implements extension.Log.
 func (s *session) Read(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
+	at := s.withLineage(extension.Cursor{Topic: request.Topic, Partition: request.Partition, Offset: request.Offset, Lineage: request.Lineage})[0]
+	request.Lineage = at.Lineage
+	err := s.readOnePage(ctx, request, func(page extension.Page) error {
+		s.mark(page.Cursor())
+		return use(page)
+	})
+	return s.unmarkReported(err, at)
+}
+
+func (s *session) readOnePage(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
 	if request.Wait != 0 || request.Uncommitted || request.Offset == extension.Latest {
 		return s.readAndUse(ctx, request, s.poll, use)
 	}

@@ -31,6 +31,8 @@ type session struct {
 	input context.Context
 	// before, if not nil, is called at the start of each operation; see extension.Conn.
 	before func()
+	// clientMarks is unused in process; see marks.
+	clientMarks marks
 }
 
 // holder implements admission.BusyConn. Evicting a client during its write would hide the outcome from it.

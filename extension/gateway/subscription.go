@@ -40,7 +40,13 @@ func (s *session) Subscribe(ctx context.Context, topic string, partition int32, 
 	return func(yield func(extension.Record, error) bool) {
 		sub, err := s.followPatiently(ctx, extension.Selection{Cursors: []extension.Cursor{{Topic: topic, Partition: partition, Offset: offset}}})
 		if err == nil {
-			err = sub.eachRecord(ctx, func(_ *seat, r *extension.Record) bool { return yield(*r, nil) })
+			next := sub.Cursors()[0] // where a caller that counts offsets would subscribe again
+			err = sub.eachRecord(ctx, func(seat *seat, r *extension.Record) bool {
+				next.Offset, next.Lineage.Epoch = seat.at.offset, seat.at.epoch
+				return yield(*r, nil)
+			})
+			s.mark(next)
+			err = s.unmarkReported(err, next)
 		}
 		if err != nil {
 			yield(extension.Record{}, err)

@@ -95,9 +95,10 @@ func (s *session) followPatiently(ctx context.Context, selection extension.Selec
 }
 
 func (s *session) follow(ctx context.Context, selection extension.Selection) (*subscription, error) {
+	selection.Cursors = s.withLineage(selection.Cursors...)
 	sub := &subscription{session: s, selection: selection, budget: copyBudget{session: s}}
 	sub.named, sub.topics, sub.hidden = map[string]bool{}, map[meta.TopicID]*followedTopic{}, map[meta.TopicID]hiddenTopic{}
-	return sub, s.do(ctx, apistats.Fetch, operationTimeout, func(ctx context.Context) error {
+	err := s.do(ctx, apistats.Fetch, operationTimeout, func(ctx context.Context) error {
 		if len(selection.Topics)+len(selection.Cursors) == 0 && selection.Match == nil {
 			return fail(extension.ErrInvalid, "a subscription needs Topics, Match or Cursors")
 		}
@@ -124,6 +125,7 @@ func (s *session) follow(ctx context.Context, selection extension.Selection) (*s
 		defer cancel()
 		return sub.fixStart(ctx)
 	})
+	return sub, s.unmarkReported(err, selection.Cursors...)
 }
 
 func (sub *subscription) selectsByName() bool {

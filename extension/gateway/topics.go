@@ -97,6 +97,9 @@ func (s *session) DeleteTopic(ctx context.Context, name string) error {
 		if errors.Is(topics[0].Err, security.ErrTopicDenied) {
 			return fail(extension.ErrDenied, "deleting topic %.249q is not allowed", name)
 		}
+		if topics[0].Err == nil {
+			s.unmarkTopic(name)
+		}
 		return topics[0].Err
 	})
 }

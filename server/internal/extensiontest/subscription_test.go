@@ -133,11 +133,17 @@ func TestReadersNoticeAnUncleanElectionButNoCleanOne(t *testing.T) {
 	cursor := sub.Cursors()[0]
 	atLatest := must(log.Follow(ctx, extension.Selection{Topics: []string{"t"}}))
 
+	readOn := func(offset int64) error { // without a lineage
+		return log.Read(ctx, extension.ReadRequest{Topic: "t", Offset: offset}, func(extension.Page) error { return nil })
+	}
+	check(readOn(1))
+
 	cluster.Crash(leader)
 	cluster.Restart(stale)
 	await(ctx, func() bool { return int(must(log.Partitions(ctx, "t"))[0].Leader) == stale })
 	put("new", "newer", "newest")
-	errs := map[string]error{"Read": log.Read(ctx, extension.ReadRequest{Topic: "t", Offset: cursor.Offset, Lineage: cursor.Lineage}, func(extension.Page) error { return nil })}
+	errs := map[string]error{"Read without a lineage": readOn(cursor.Offset)}
+	errs["Read"] = log.Read(ctx, extension.ReadRequest{Topic: "t", Offset: cursor.Offset, Lineage: cursor.Lineage}, func(extension.Page) error { return nil })
 	_, errs["Await"] = log.Await(ctx, patience, cursor)
 	_, errs["a subscription"] = first(ctx, sub)
 	_, errs["a subscription without a record"] = first(ctx, atLatest)
@@ -235,4 +241,29 @@ func TestQuotaAndLoginApplyToEachSubscriber(t *testing.T) {
 	if events := string(must(io.ReadAll(throttled))); strings.Contains(events, `"throttled"`) || !strings.Contains(events, `"unavailable"`) {
 		t.Errorf("a tail over its quota ends with %q", events[max(len(events)-200, 0):])
 	}
+}
+
+func TestReaderWithoutALineagePassesElectionsAndTrims(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3})
+	check(cluster.Server(1).Log().CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 1, ReplicationFactor: 3}))
+	leader := int(must(cluster.Server(1).Log().Partitions(ctx, "t"))[0].Leader)
+	log := cluster.Server(leader%3 + 1).Log()
+	await(ctx, func() bool { partitions, _ := log.Partitions(ctx, "t"); return len(partitions) > 0 })
+	var next int64
+	putAndRead := func() {
+		t.Helper()
+		want := must(log.Append(ctx, "t", 0, values("x")...))[0].Offset + 1
+		err := log.Read(ctx, extension.ReadRequest{Topic: "t", Offset: next}, func(page extension.Page) error { next = page.Next; return nil })
+		if err != nil || next != want {
+			t.Fatalf("the read ends at %d, want %d: %v", next, want, err)
+		}
+	}
+	putAndRead()
+	cluster.Stop(leader)
+	must(log.Append(ctx, "t", 0, values("x")...))
+	must(log.Trim(ctx, "t", 0, next)) // no record of the reader's epoch is left
+	putAndRead()
 }
