@@ -11,6 +11,13 @@ import (
 // Topics and Match select by name. They include partitions and topics that are created later, from offset 0, so a
 // loop fails with ErrOutOfRange if their records are deleted before it gets to them.
 // A topic that is missing or gets deleted is no failure, and one that is created again counts as a later topic.
+//
+// A partition of theirs that has no leader is no failure either, and the others go on until it is back. If it has none
+// at Follow, it starts with the first record that a later leader appends, or before a transaction that is still open then.
+//
+// A partition that is found at a resume, or in a topic that becomes readable for the first time, starts at Earliest,
+// and records that were deleted before then are no failure. It may be older than the subscription, so they may be
+// records that the subscriber was never due, and routine retention would end the loop.
 type Selection struct {
 	// Topics need Read.
 	Topics []string
@@ -48,6 +55,7 @@ type Subscription interface {
 	// Pages yields the same records in pages of one partition each.
 	Pages(ctx context.Context) iter.Seq2[Page, error]
 	// Cursors returns the positions, sorted by topic and partition. It never returns nil, and may be called in a loop.
+	// A start that is not resolved yet has a negative offset. Pass each cursor to Follow as it is.
 	// It includes the positions in topics of Match that were readable and no longer are.
 	Cursors() []Cursor
 }

@@ -260,7 +260,11 @@ func (h *hub) read(key flightKey, bytesMax int) (page extension.Page, err error)
 }
 
 func (f feed) fetchRequest(at position) fetchRequest {
-	return fetchRequest{Topic: f.topic, Partition: f.partition, Offset: at.offset, Epoch: at.epoch, Uncommitted: f.uncommitted}
+	request := fetchRequest{Topic: f.topic, Partition: f.partition, Offset: at.offset, Epoch: at.epoch, Uncommitted: f.uncommitted}
+	if at.offset == afterOutage {
+		request.Epoch, request.OutageEpoch = 0, at.epoch-1
+	}
+	return request
 }
 
 // topicByID returns a topic that an image has shown, and fails with ErrNotFound if it has been deleted since.

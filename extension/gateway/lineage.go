@@ -11,7 +11,11 @@ import (
 	"ringlog/extension"
 )
 
-// position is an offset, which may be Earliest or Latest, with its extension.Lineage.Epoch.
+// afterOutage stands for Latest in a partition that had no leader to ask. Its position has the epoch of that time, and
+// the next leader resolves it to where that epoch ended, however much has been appended since.
+const afterOutage int64 = -3
+
+// position is an offset, which may be Earliest, Latest or afterOutage, with its extension.Lineage.Epoch.
 type position struct {
 	offset int64
 	epoch  int32
@@ -19,7 +23,7 @@ type position struct {
 
 // startOf ignores the epoch of a cursor without an offset of its own.
 func startOf(c extension.Cursor) position {
-	if c.Offset < 0 {
+	if c.Offset < 0 && c.Offset != afterOutage {
 		return position{offset: c.Offset}
 	}
 	return position{c.Offset, max(c.Lineage.Epoch, 0)}

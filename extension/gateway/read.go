@@ -48,6 +48,8 @@ type fetchRequest struct {
 	Confirm bool `json:",omitempty"`
 	// Epoch is the extension.Lineage.Epoch of Offset. Releases up to 0.9.0 ignore it.
 	Epoch int32 `json:",omitempty"`
+	// OutageEpoch is the leader epoch that belongs to the Offset afterOutage. Releases up to 0.9.0 take that for Earliest.
+	OutageEpoch int32 `json:",omitempty"`
 }
 
 type fetchResult struct {
@@ -376,11 +378,18 @@ func (g *Gateway) resolveOffset(ctx context.Context, topic *broker.Topic, q *fet
 	if q.Uncommitted {
 		list = g.Broker.ListOffset
 	}
-	if q.Offset == extension.Latest {
+	if q.Offset != extension.Earliest {
 		timestamp = broker.TimestampLatest
 	}
 	listed, err := list(ctx, topic, q.Partition, broker.LeaderEpochAny, timestamp)
-	return listed.Offset, err
+	if err != nil || q.Offset != afterOutage {
+		return listed.Offset, err
+	}
+	_, end, err := g.Broker.EpochEnd(ctx, topic, q.Partition, broker.LeaderEpochAny, q.OutageEpoch)
+	if err == nil && end < 0 {
+		err = fail(extension.ErrOutOfRange, "the log of %s-%d has no leader epoch %d", topic.Name, q.Partition, q.OutageEpoch)
+	}
+	return min(end, listed.Offset), err
 }
 
 // hasMore reports whether readable records follow the fetched ones.

@@ -269,8 +269,12 @@ func (g *Gateway) waitOutQuota(ctx context.Context, err error) error {
 	return err
 }
 
-// failed returns the error that ends the loop after a seat has failed, or nil if the seat's topic has been dropped.
+// failed returns the error that ends the loop after a seat has failed, or nil if the seat's topic has been dropped or
+// the seat must try again.
 func (sub *subscription) failed(s *seat, err error) error {
+	if _, leaderless := errors.AsType[leaderlessError](err); leaderless && sub.topics[s.feed.topic].whole {
+		return nil // the read has already waited for a leader, so the loop does not spin
+	}
 	if errors.Is(err, extension.ErrNotFound) { // a shared read does not know why the subscriber wants the topic
 		err = cmp.Or(sub.checkTopic(s), err)
 	}

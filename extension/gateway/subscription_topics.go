@@ -142,7 +142,7 @@ func (sub *subscription) start() int64 {
 }
 
 func (sub *subscription) addCursor(c extension.Cursor) error {
-	if c.Offset < extension.Earliest {
+	if c.Offset < extension.Earliest && (c.Offset != afterOutage || c.Lineage.Epoch <= 0) {
 		return fail(extension.ErrInvalid, "offset %d is negative", c.Offset)
 	}
 	if sub.setAside(c) {
@@ -210,7 +210,6 @@ func (sub *subscription) addSeat(topic *meta.Topic, partition int32, at position
 // fixStart resolves Latest, and has the leaders check the offsets of the cursors. The cache could not, because it may
 // still have records that have been deleted.
 func (sub *subscription) fixStart(ctx context.Context) error {
-	g := sub.session.g
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(leaderCallsMax)
 	for _, s := range sub.seats() {
@@ -219,23 +218,42 @@ func (sub *subscription) fixStart(ctx context.Context) error {
 			continue
 		}
 		calls.Go(func() error {
-			var response message[fetchResult]
-			topic, err := g.topicByID(ctx, s.feed.topic)
-			if err == nil {
-				request := s.feed.fetchRequest(s.at)
-				request.BytesMax, request.Probe = 1, true
-				response, err = g.fetch(ctx, topic, request)
-			}
-			if err == nil {
-				s.at = position{response.Body.Offset, response.Body.Epoch}
-			}
-			if whole && errors.Is(err, extension.ErrNotFound) { // the loop drops it
-				return nil
-			}
-			return err
+			return sub.session.g.retry(ctx, func() error {
+				err := sub.askLeader(ctx, s)
+				if outage, ok := errors.AsType[leaderlessError](err); ok && whole { // it must not hold up the others
+					if s.at.offset == extension.Latest {
+						s.at = position{afterOutage, outage.leaderEpoch + 1}
+					}
+					return nil
+				}
+				if whole && errors.Is(err, extension.ErrNotFound) { // the loop drops it
+					return nil
+				}
+				return err
+			})
 		})
 	}
 	return calls.Wait()
+}
+
+// askLeader makes one attempt to check and resolve the position of a seat.
+func (sub *subscription) askLeader(ctx context.Context, s *seat) error {
+	g := sub.session.g
+	topic, err := g.topicByID(ctx, s.feed.topic)
+	if err != nil {
+		return err
+	}
+	leader, err := g.leaderOf(topic, s.feed.partition)
+	if err != nil {
+		return err
+	}
+	request := s.feed.fetchRequest(s.at)
+	request.BytesMax, request.Probe = 1, true
+	response, err := g.fetchFrom(ctx, leader, request)
+	if err == nil {
+		s.at = position{response.Body.Offset, cmp.Or(response.Body.Epoch, request.Epoch)}
+	}
+	return err
 }
 
 // refresh applies the changes of the metadata. It returns a channel that is closed at the next one, or nil if they do
@@ -323,15 +341,20 @@ func (sub *subscription) checkAccess() error {
 	return nil
 }
 
-// reveal adds a topic that has become readable. If the subscription has followed it before, it continues there.
-// Other partitions begin at Earliest, because nobody knows where they ended at the time of the grant.
+// reveal adds a topic that has become readable. If the subscription has followed it before, it continues there, and
+// partitions that have been added since are later ones. Other partitions begin at Earliest, because nobody knows where
+// they ended at the time of the grant.
 func (sub *subscription) reveal(topic *meta.Topic, followed *followedTopic) {
+	offset := extension.Earliest
 	if followed != nil {
 		for partition, s := range followed.seats {
 			sub.addSeat(topic, partition, s.at)
 		}
+		if followed.whole {
+			offset = 0
+		}
 	}
-	sub.addTopic(topic, extension.Earliest)
+	sub.addTopic(topic, offset)
 }
 
 // checkTopic fails unless a seat's topic still exists and the client may read it.

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/broker"
 	"ringlog/extension"
@@ -82,4 +84,40 @@ func TestPartitionWithoutALeaderIsNamed(t *testing.T) {
 	if _, err := requireLeader(topic, 1); !retriable(err) || !strings.Contains(err.Error(), "t-1 has no leader") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestPartitionAddedWithoutAccessReportsDeletedRecords(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		h.put("t", 0, "old")
+		sub, err := h.restricted().Follow(h.ctx, extension.Selection{Match: matchAll})
+		mustSucceed(t, err)
+		h.alterAccess(meta.AlterAccess{AddACLs: deny(meta.ACLTopic, "t")})
+		h.put("other", 0, "x")
+		h.expect(sub, "other-0@0 x")
+		h.addPartition("t")
+		h.put("t", 1, "lost", "kept")
+		_, err = h.log.Trim(h.ctx, "t", 1, 1)
+		mustSucceed(t, err)
+		h.alterAccess(meta.AlterAccess{RemoveACLs: deny(meta.ACLTopic, "t")})
+		h.expect(sub, "out_of_range")
+		h.expect(sub, "t-1@1 kept")
+	})
+}
+
+func TestOnlyACursorFailsForLackOfALeader(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		h.put("t", 0, "x")
+		byName := h.follow(extension.Selection{Match: matchAll, FromEarliest: true})
+		byCursor := h.follow(extension.Selection{Cursors: []extension.Cursor{{Topic: "t"}}})
+		back := time.Now().Add(5 * operationTimeout) // of simulated time
+		h.g.calls.fetch.serve = func(ctx context.Context, request message[fetchRequest]) (message[fetchResult], error) {
+			if time.Now().Before(back) {
+				_, err := requireLeader(&meta.Topic{Partitions: []meta.Partition{{Leader: meta.NoLeader}}}, 0)
+				return message[fetchResult]{}, err
+			}
+			return h.g.serveFetch(ctx, request)
+		}
+		h.expect(byCursor, "unavailable")
+		h.expect(byName, "t-0@0 x")
+	})
 }

@@ -59,10 +59,19 @@ func (g *Gateway) leaderOf(topic *broker.Topic, partition int32) (int32, error) 
 	return requireLeader(now, partition)
 }
 
+// leaderlessError is the ErrUnavailable of a partition that the metadata shows without a leader.
+type leaderlessError struct {
+	error
+	leaderEpoch int32
+}
+
+func (e leaderlessError) Unwrap() error { return e.error }
+
 func requireLeader(topic *meta.Topic, partition int32) (int32, error) {
 	leader := topic.Partitions[partition].Leader
 	if leader == meta.NoLeader {
-		return leader, fail(extension.ErrUnavailable, "partition %s-%d has no leader", topic.Name, partition)
+		err := fail(extension.ErrUnavailable, "partition %s-%d has no leader", topic.Name, partition)
+		return leader, leaderlessError{err, topic.Partitions[partition].LeaderEpoch}
 	}
 	return leader, nil
 }

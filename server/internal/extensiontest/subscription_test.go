@@ -267,3 +267,36 @@ func TestReaderWithoutALineagePassesElectionsAndTrims(t *testing.T) {
 	must(log.Trim(ctx, "t", 0, next)) // no record of the reader's epoch is left
 	putAndRead()
 }
+
+func TestPatternStartsWhileAPartitionIsOffline(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3})
+	check(cluster.Server(1).Log().CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 3, ReplicationFactor: 1}))
+	partitions := must(cluster.Server(1).Log().Partitions(ctx, "t"))
+	down, log := int(partitions[0].Leader), cluster.Server(int(partitions[1].Leader)).Log()
+	await(ctx, func() bool { partitions, _ := log.Partitions(ctx, "t"); return len(partitions) > 0 })
+	must(log.Append(ctx, "t", 0, values("before")...))
+	cluster.Stop(down)
+
+	selection := extension.Selection{Match: func(string) bool { return true }}
+	sub := must(log.Follow(ctx, selection))
+	must(log.Append(ctx, "t", 1, values("healthy")...))
+	if r, err := first(ctx, sub); string(r.Value) != "healthy" {
+		t.Fatalf("got %q, %v", r.Value, err)
+	}
+	selection.Cursors = sub.Cursors()
+	subs := map[string]extension.Subscription{"running": sub, "resumed during the outage": must(log.Follow(ctx, selection))}
+
+	cluster.Restart(down)
+	must(log.Append(ctx, "t", 0, values("after", "later")...))
+	subs["resumed afterwards"] = must(log.Follow(ctx, selection))
+	for name, sub := range subs {
+		for _, want := range []string{"after", "later"} {
+			if r, err := first(ctx, sub); string(r.Value) != want {
+				t.Errorf("%s: got %q, %v; want %q", name, r.Value, err, want)
+			}
+		}
+	}
+}
