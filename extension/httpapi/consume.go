@@ -19,6 +19,9 @@ const (
 	highWatermarkHeader = "Ringlog-High-Watermark"
 	lineageHeader       = "Ringlog-Lineage"
 
+	// noLineage as the parameter lineage checks nothing. A tail that has no lineage yet asks for one in its ids with it.
+	noLineage = "none"
+
 	waitMillisMax = 300_000
 	// keepAlive is how often an idle tail writes, so that proxies keep it open.
 	keepAlive = 15 * time.Second
@@ -64,7 +67,7 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 			return r, invalid("offset: %.64q is not a non-negative integer, earliest or latest", offset)
 		}
 	}
-	if x.query.Has("lineage") {
+	if x.query.Has("lineage") && x.query.Get("lineage") != noLineage {
 		lineage, failure := parseLineage(x.query.Get("lineage"))
 		r.Lineage, err = lineage, cmp.Or(err, failure)
 	}
@@ -156,20 +159,59 @@ func (x *exchange) writeValue(page extension.Page, offset int64) error {
 	return x.write(value)
 }
 
+// eventStream is the format of a tail.
+type eventStream struct {
+	binary bool
+	// lineageInIDs makes an id OFFSET:LINEAGE instead of OFFSET. A client that reconnects sends back nothing else.
+	lineageInIDs bool
+}
+
+// idSuffix returns what follows the offset in an id.
+func (s eventStream) idSuffix(lineage extension.Lineage) string {
+	if !s.lineageInIDs || lineage.TopicID == "" {
+		return ""
+	}
+	return ":" + formatLineage(lineage)
+}
+
+// idBefore returns the id with which a client resumes at a cursor.
+func (s eventStream) idBefore(c extension.Cursor) string {
+	if c.Offset <= 0 {
+		return "-1"
+	}
+	return strconv.FormatInt(c.Offset-1, 10) + s.idSuffix(c.Lineage)
+}
+
+// resumeAfter moves a cursor from the URL to the place after an event.
+func resumeAfter(c extension.Cursor, id string) (extension.Cursor, error) {
+	offset, lineage, hasLineage := strings.Cut(id, ":")
+	last, err := number("Last-Event-ID", offset, -1, math.MaxInt64-1)
+	switch {
+	case err != nil:
+	case hasLineage:
+		c.Lineage, err = parseLineage(lineage)
+	case last == -1: // no record precedes it, in whichever topic has the name now
+		c.Lineage = extension.Lineage{}
+	case last+1 != c.Offset: // the epoch belongs to the offset in the URL
+		c.Lineage.Epoch = 0
+	}
+	c.Offset = last + 1
+	return c, err
+}
+
 // tail streams server-sent events whose ids are offsets.
 func (x *exchange) tail() error {
 	r, err := x.parseReading("latest")
 	if err != nil {
 		return err
 	}
+	stream := eventStream{binary: r.binary, lineageInIDs: x.query.Has("lineage")}
+	cursor := extension.Cursor{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Lineage: r.Lineage}
 	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
-		last, err := number("Last-Event-ID", id, -1, math.MaxInt64-1)
-		if err != nil {
+		if cursor, err = resumeAfter(cursor, id); err != nil {
 			return err
 		}
-		r.Offset, r.Lineage.Epoch = last+1, 0 // the epoch belongs to the offset in the URL
 	}
-	cursor := extension.Cursor{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Lineage: r.Lineage}
 	subscription, err := x.session.Follow(x.ctx, extension.Selection{Cursors: []extension.Cursor{cursor}, Uncommitted: r.Uncommitted, Heartbeat: keepAlive})
 	if err != nil {
 		return err
@@ -178,17 +220,18 @@ func (x *exchange) tail() error {
 	x.w.Header().Set("Content-Type", "text/event-stream"+withCharset)
 	x.w.Header().Set("X-Accel-Buffering", "no")
 	x.w.Header().Set(lineageHeader, formatLineage(start.Lineage))
-	if err := x.writeEvents(extension.Page{Next: start.Offset}, r.binary); err != nil {
+	if err := x.writeEvents(extension.Page{Next: start.Offset, Lineage: start.Lineage}, stream); err != nil {
 		return err
 	}
 	for page, err := range subscription.Pages(x.ctx) {
 		if err != nil {
-			return x.writeFailure(err)
+			return x.writeFailure(err, stream)
 		}
 		if len(page.Records) == 0 {
-			page.Next = subscription.Cursors()[0].Offset
+			at := subscription.Cursors()[0]
+			page.Next, page.Lineage = at.Offset, at.Lineage
 		}
-		if err := x.writeEvents(page, r.binary); err != nil {
+		if err := x.writeEvents(page, stream); err != nil {
 			return err
 		}
 	}
@@ -196,7 +239,7 @@ func (x *exchange) tail() error {
 }
 
 // writeFailure ends a tail. A browser then reconnects with the last id, so that id must not lie in records that are gone.
-func (x *exchange) writeFailure(err error) error {
+func (x *exchange) writeFailure(err error, stream eventStream) error {
 	failure, ok := errors.AsType[*extension.Error](err)
 	if !ok {
 		return errDisconnected
@@ -205,21 +248,22 @@ func (x *exchange) writeFailure(err error) error {
 	text, _ := json.Marshal(body) // has only strings and integers
 	event := fmt.Appendf(nil, "event: failure\ndata: %s\n", text)
 	if failure.Resume != nil {
-		event = fmt.Appendf(event, "id: %d\n", max(failure.Resume.Offset, 0)-1)
+		event = fmt.Appendf(event, "id: %s\n", stream.idBefore(*failure.Resume))
 	} else if failure.Code == extension.ErrNotFound {
 		event = append(event, "id: -1\n"...)
 	}
 	return x.write(append(event, '\n'))
 }
 
-func (x *exchange) writeEvents(page extension.Page, binary bool) error {
-	e := encoder{write: x.write, binary: binary}
+func (x *exchange) writeEvents(page extension.Page, stream eventStream) error {
+	e := encoder{write: x.write, binary: stream.binary}
 	if len(page.Records) == 0 { // sets the id without an event, so that a client that has seen none resumes here
-		e.raw(fmt.Sprintf("id: %d\n\n", page.Next-1))
+		e.raw("id: " + stream.idBefore(page.Cursor()) + "\n\n")
 	}
+	afterOffset := stream.idSuffix(page.Lineage) + "\ndata: {" // the records of a page have one epoch
 	for i := range page.Records {
 		e.number("id: ", page.Records[i].Offset)
-		e.members("\ndata: {", &page.Records[i], "}\n\n")
+		e.members(afterOffset, &page.Records[i], "}\n\n")
 	}
 	err := e.flush()
 	if err == nil && http.NewResponseController(x.w).Flush() != nil {

@@ -102,10 +102,10 @@ paths:
         - $ref: "#/components/parameters/encoding"
         - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: latest}}
         - $ref: "#/components/parameters/lineage"
-        - {name: Last-Event-ID, in: header, description: Resume after this offset. Overrides offset., schema: {type: integer, format: int64, minimum: -1}}
+        - {name: Last-Event-ID, in: header, description: Resume after the event with this id. Overrides offset., schema: {type: string, pattern: "^(-1|[0-9]+)(:.+)?$"}}
       responses:
         "200":
-          description: Each event has an offset as its id and a Record as its data. An event named failure has an Error and ends the stream.
+          description: Each event has an offset as its id and a Record as its data. With the parameter lineage, the id is OFFSET:LINEAGE. An event named failure has an Error and ends the stream.
           content: {text/event-stream: {}}
         default: {$ref: "#/components/responses/Error"}
   /v1/groups/{group}/topics/{topic}/offsets:
@@ -174,7 +174,7 @@ components:
     partition: {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
     group: {name: group, in: path, required: true, schema: {type: string}}
     key: {name: key, in: query, description: The key for an application/octet-stream body, schema: {type: string}}
-    lineage: {name: lineage, in: query, description: "The header Ringlog-Lineage of the response that gave the offset. The status is 416 if the topic has been created again or its log was truncated since.", schema: {type: string}}
+    lineage: {name: lineage, in: query, description: "The header Ringlog-Lineage of the response that gave the offset, or none. The status is 416 if the topic has been created again or its log was truncated since.", schema: {type: string}}
     isolation: {name: isolation, in: query, schema: {type: string, enum: [read_committed, read_uncommitted], default: read_committed}}
     encoding:
       name: encoding

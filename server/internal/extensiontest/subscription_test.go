@@ -31,7 +31,8 @@ func TestHTTPReadsNoticeARecreatedTopic(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
 	must(f.log.Append(f.ctx, "t", 0, values("old", "old")...))
-	next := "?offset=2&lineage=" + f.expect("200", consume, "").Get("Ringlog-Lineage")
+	lineage := f.expect("200", consume, "").Get("Ringlog-Lineage")
+	next := "?offset=2&lineage=" + lineage
 	f.expect(`200 {"records":[]`, consume+next, "")
 	f.expect(failure(400, "invalid"), consume+"?lineage=x", "")
 	tail := f.open("GET /v1/topics/t/partitions/0/tail"+next, nil)
@@ -42,9 +43,41 @@ func TestHTTPReadsNoticeARecreatedTopic(t *testing.T) {
 	f.expect(failure(416, "out_of_range"), consume+next, "")
 	f.expect(failure(416, "out_of_range"), "GET /v1/topics/t/partitions/0/tail"+next, "")
 	// A browser reconnects with the last id, and must then get the new topic from its start.
-	if events := string(must(io.ReadAll(tail.Body))); !strings.HasPrefix(events, "id: 1\n\nevent: failure\n") || !strings.HasSuffix(events, "\nid: -1\n\n") {
+	if events := string(must(io.ReadAll(tail.Body))); !strings.HasPrefix(events, "id: 1:"+lineage+"\n\nevent: failure\n") || !strings.HasSuffix(events, "\nid: -1\n\n") {
 		t.Errorf("the tail sent %q", events)
 	}
+	restarted := f.open(tailRoute+next, nil, "Last-Event-ID: -1")
+	defer restarted.Body.Close()
+	if events, _ := bufio.NewReader(restarted.Body).ReadString('}'); !strings.Contains(events, `"value":"a"`) {
+		t.Errorf("the tail restarts with %q", events)
+	}
+}
+
+const tailRoute = "GET /v1/topics/t/partitions/0/tail"
+
+func TestEventIDsCarryTheLineage(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	must(f.log.Append(f.ctx, "t", 0, values("a", "b")...))
+	const route = tailRoute + "?offset=earliest&lineage=none"
+	firstID := func(want string, headers ...string) string {
+		t.Helper()
+		tail := f.open(route, nil, headers...)
+		defer tail.Body.Close()
+		events, _ := bufio.NewReader(tail.Body).ReadString('}')
+		before, data, _ := strings.Cut(events, "\ndata: ")
+		if !strings.Contains(data, `"value":"`+want+`"`) {
+			t.Fatalf("got %q, want the value %s", events, want)
+		}
+		return before[strings.LastIndex(before, "id: ")+len("id: "):]
+	}
+	id := firstID("a")
+	firstID("b", "Last-Event-ID: "+id)
+	f.expect(failure(400, "invalid"), route, "", "Last-Event-ID: 0:x")
+	f.expect(failure(416, "out_of_range"), route, "", "Last-Event-ID: "+id+"0") // an epoch that the log lacks
+	check(f.log.DeleteTopic(f.ctx, "t"))
+	must(f.log.Append(f.ctx, "t", 0, values("c", "d")...))
+	f.expect(failure(416, "out_of_range"), route, "", "Last-Event-ID: "+id)
 }
 
 // followAll streams the records of all topics as lines.
