@@ -12,7 +12,7 @@ func (o *Operator) ReadRecord(ctx context.Context, topic string, at extension.Po
 	err = o.do(ctx, func(ctx context.Context) error {
 		var holding admission.Holding
 		defer o.g.Memory.Give(&holding)
-		page, err := o.session.read(ctx, extension.ReadRequest{Topic: topic, Partition: at.Partition, Offset: at.Offset, BytesMax: 1, RecordsMax: 1, Uncommitted: true}, &holding)
+		page, err := o.session.read(ctx, extension.ReadRequest{Topic: topic, Partition: at.Partition, Offset: at.Offset, BytesMax: 1, RecordsMax: 1, Uncommitted: true}, &holding, nil)
 		if err != nil {
 			return err
 		}

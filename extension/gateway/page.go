@@ -33,6 +33,7 @@ type pageDecoder struct {
 	pageLimits
 	memory  *admission.Memory // nil in process
 	holding *admission.Holding
+	loan    *pageLoan // nil if the reader keeps the page
 
 	// page is valid up to page.Next even after an error.
 	page extension.Page
@@ -119,7 +120,7 @@ func (d *pageDecoder) add(stored *record.Record, encoded int, compressed bool) b
 		return false
 	}
 	d.payload, d.overhead = d.payload+encoded, d.overhead+overhead
-	d.page.Records = append(d.page.Records, ownRecord(stored, copied))
+	d.page.Records = d.loan.appendRecord(d.page.Records, ownRecord(stored, copied))
 	d.advance(stored.Offset + 1)
 	return true
 }

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -50,6 +49,9 @@ type fetchRequest struct {
 	Epoch int32 `json:",omitempty"`
 	// OutageEpoch is the leader epoch that belongs to the Offset afterOutage. Releases up to 0.9.0 take that for Earliest.
 	OutageEpoch int32 `json:",omitempty"`
+
+	// loan, if not nil, has the memory for the page. It does not reach another node.
+	loan *pageLoan
 }
 
 type fetchResult struct {
@@ -69,23 +71,28 @@ type fetchResult struct {
 
 // Read implements extension.Log.
 func (s *session) Read(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
+	return s.readWith(ctx, request, nil, use)
+}
+
+// readWith is Read with the page in the memory of loan, unless that is nil.
+func (s *session) readWith(ctx context.Context, request extension.ReadRequest, loan *pageLoan, use func(extension.Page) error) error {
 	at := s.withLineage(extension.Cursor{Topic: request.Topic, Partition: request.Partition, Offset: request.Offset, Lineage: request.Lineage})[0]
 	request.Lineage = at.Lineage
-	err := s.readOnePage(ctx, request, func(page extension.Page) error {
+	err := s.readOnePage(ctx, request, loan, func(page extension.Page) error {
 		s.mark(page.Cursor())
 		return use(page)
 	})
 	return s.unmarkReported(err, at)
 }
 
-func (s *session) readOnePage(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
+func (s *session) readOnePage(ctx context.Context, request extension.ReadRequest, loan *pageLoan, use func(extension.Page) error) error {
 	if request.Wait != 0 || request.Uncommitted || request.Offset == extension.Latest {
-		return s.readAndUse(ctx, request, s.poll, use)
+		return s.readAndUse(ctx, request, loan, use)
 	}
 	// A reader that does not wait takes an empty page for the end, so it gets none before the end.
 	var wait logend.Wait
 	for end, done := int64(math.MaxInt64), false; ; request.Wait = logend.PollInterval {
-		err := s.readAndUse(ctx, request, s.poll, func(page extension.Page) error {
+		err := s.readAndUse(ctx, request, loan, func(page extension.Page) error {
 			request.Offset, request.Lineage, end = page.Next, page.Lineage, min(end, page.HighWatermark)
 			if len(page.Records) == 0 && page.Next < end {
 				return nil
@@ -104,37 +111,36 @@ func (s *session) readOnePage(ctx context.Context, request extension.ReadRequest
 }
 
 // poll is read with a wait that ends with the client's input.
-func (s *session) poll(ctx context.Context, r extension.ReadRequest, holding *admission.Holding) (extension.Page, error) {
+func (s *session) poll(ctx context.Context, r extension.ReadRequest, holding *admission.Holding, loan *pageLoan) (extension.Page, error) {
 	if r.Wait == 0 {
-		return s.read(ctx, r, holding)
+		return s.read(ctx, r, holding, loan)
 	}
 	if !s.inputEnded() {
 		waiting, cancel := s.untilInputEnds(ctx)
 		defer cancel()
-		if page, err := s.read(waiting, r, holding); err == nil || !s.inputEnded() || ctx.Err() != nil {
+		if page, err := s.read(waiting, r, holding, loan); err == nil || !s.inputEnded() || ctx.Err() != nil {
 			return page, err
 		}
 		s.g.Memory.Give(holding)
 	}
 	r.Wait = 0 // a client that has only finished sending still gets the records that are there
-	page, err := s.read(ctx, r, holding)
+	page, err := s.read(ctx, r, holding, loan)
 	if err == nil && len(page.Records) == 0 {
 		err = errInputEnded
 	}
 	return page, err
 }
 
-type readFunc func(context.Context, extension.ReadRequest, *admission.Holding) (extension.Page, error)
-
-func (s *session) readAndUse(ctx context.Context, request extension.ReadRequest, read readFunc, use func(extension.Page) error) error {
+func (s *session) readAndUse(ctx context.Context, request extension.ReadRequest, loan *pageLoan, use func(extension.Page) error) error {
 	var page extension.Page
 	var holding admission.Holding
 	defer s.g.Memory.Give(&holding)
+	defer loan.release()
 	request.Wait = min(max(request.Wait, 0), readWaitMax)
 	err := s.do(ctx, apistats.Fetch, request.Wait+operationTimeout, func(ctx context.Context) (err error) {
 		ctx, cancel := s.g.untilDrained(ctx)
 		defer cancel()
-		page, err = read(ctx, request, &holding)
+		page, err = s.poll(ctx, request, &holding, loan)
 		return err
 	})
 	if err != nil {
@@ -143,7 +149,7 @@ func (s *session) readAndUse(ctx context.Context, request extension.ReadRequest,
 	return use(page)
 }
 
-func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *admission.Holding) (page extension.Page, err error) {
+func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *admission.Holding, loan *pageLoan) (page extension.Page, err error) {
 	topic, err := s.topic(meta.OpRead, r.Topic)
 	if err != nil {
 		return page, err
@@ -155,7 +161,7 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	if err := cmp.Or(checkTopicID(topic, cursor), checkPartition(topic, r.Partition), s.security.Spend(security.FetchRate, s.clientID, 0)); err != nil {
 		return page, err
 	}
-	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Epoch: startOf(cursor).epoch, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
+	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Epoch: startOf(cursor).epoch, Uncommitted: r.Uncommitted, Probe: s.conn != nil, loan: loan}
 	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
 	request.Wait, request.Confirm = r.Wait, r.Wait == 0 // a reader takes an empty page for the end
 	return s.readPage(ctx, topic, request, pageLimits{bytesMax: request.BytesMax, recordsMax: r.RecordsMax}, holding, func(bytes int) error {
@@ -178,7 +184,7 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 		if err != nil {
 			return page, err
 		}
-		d := pageDecoder{pageLimits: limits, holding: holding}
+		d := pageDecoder{pageLimits: limits, holding: holding, loan: request.loan}
 		if s.conn != nil {
 			d.memory = s.g.Memory
 		}
@@ -189,7 +195,7 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 			return page, errBacklog
 		}
 		request.Offset, request.Epoch = page.Next, page.Lineage.Epoch
-		if heap := d.fetched + d.decoded; s.conn != nil && len(page.Records) > 0 && heap > admission.SmallBytes {
+		if heap := d.fetched + d.decoded + request.loan.spareBytes(); s.conn != nil && len(page.Records) > 0 && heap > admission.SmallBytes {
 			s.account(holding, heap)
 		} else {
 			s.g.Memory.Give(holding)
@@ -200,7 +206,8 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 			}
 			return page, nil
 		}
-		if d.needed > 0 { // the record is fetched again, so that no batch is held during the wait
+		request.loan.release() // a reader holds no memory while it waits
+		if d.needed > 0 {      // the record is fetched again, so that no batch is held during the wait
 			needed = max(needed, d.needed)
 			if err := s.holdRecord(ctx, holding, request, needed); err != nil {
 				return page, err
@@ -363,7 +370,7 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 	for _, a := range part.Aborted {
 		result.Aborted = append(result.Aborted, abortedTransaction{a.ProducerID, a.First})
 	}
-	response.batches, result.SourcesIndex = [][]byte{bytes.Join(part.Batches, nil)}, g.Broker.CopySourcesIndex(topic)
+	response.batches, result.SourcesIndex = [][]byte{q.loan.join(part.Batches, part.Bytes)}, g.Broker.CopySourcesIndex(topic)
 	if len(response.batches[0]) > 0 {
 		result.Access = g.accessVersion(g.Broker.Image())
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ringlog/extension"
+	"ringlog/internal/base/goheap"
 )
 
 const (
@@ -47,8 +48,8 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			return unreadable("the body is not gzip data", err)
 		}
 	}
-	body := grow(nil, size+1) // the spare byte lets a read find the end
-	defer func() { recycle(body) }()
+	body := goheap.Bytes.Grow(nil, size+1) // the spare byte lets a read find the end
+	defer func() { goheap.Bytes.Recycle(body) }()
 	for {
 		n, err := source.Read(body[len(body):min(cap(body), size+1)])
 		switch body = body[:len(body)+n]; {
@@ -76,7 +77,7 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			release = larger
 		}
 		if len(body) == cap(body) {
-			body = grow(body, min(4*len(body), size+1))
+			body = goheap.Bytes.Grow(body, min(4*len(body), size+1))
 		}
 	}
 }

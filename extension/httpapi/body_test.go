@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ringlog/extension"
+	"ringlog/internal/base/goheap"
 )
 
 // unlimited grants every reservation.
@@ -49,7 +50,7 @@ func TestBodiesDoNotShareBuffers(t *testing.T) {
 			t.Errorf("%s body of %d bytes: %v", form, size, err)
 		}
 	}
-	for _, edge := range []int{1, firstStepBytes, 2 * firstStepBytes, secondStepBytes, 1 << pooledBitsMax} {
+	for _, edge := range []int{1, firstStepBytes, 2 * firstStepBytes, secondStepBytes, 1 << goheap.PooledBitsMax} {
 		for _, form := range []string{"plain", "chunked", "gzip"} {
 			for size := edge - 1; size <= edge+1; size++ {
 				post(size, form, true)

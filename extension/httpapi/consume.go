@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -92,12 +93,23 @@ func parseLineage(text string) (extension.Lineage, error) {
 	return extension.Lineage{TopicID: id, Epoch: int32(epoch)}, nil
 }
 
+// read is Read with recycled memory, if the session offers that. use must keep nothing of the page's records.
+func (x *exchange) read(request extension.ReadRequest, use func(extension.Page) error) error {
+	type lender interface {
+		ReadBorrowed(context.Context, extension.ReadRequest, func(extension.Page) error) error
+	}
+	if session, ok := x.session.(lender); ok {
+		return session.ReadBorrowed(x.ctx, request, use)
+	}
+	return x.session.Read(x.ctx, request, use)
+}
+
 func (x *exchange) consume() error {
 	r, err := x.parseReading("earliest")
 	if err != nil {
 		return err
 	}
-	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
+	return x.read(r.ReadRequest, func(page extension.Page) error {
 		header := x.w.Header()
 		header.Set(nextOffsetHeader, strconv.FormatInt(page.Next, 10))
 		header.Set(highWatermarkHeader, strconv.FormatInt(page.HighWatermark, 10))
@@ -132,7 +144,7 @@ func (x *exchange) rawValue() error {
 	// Only a record that an open transaction holds back is worth a wait. A transaction after the offset is not.
 	heldBack := false
 	r.Wait = extension.NoWait
-	err = x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
+	err = x.read(r.ReadRequest, func(page extension.Page) error {
 		if heldBack = len(page.Records) == 0 && page.Next <= r.Offset && r.Offset < page.HighWatermark; heldBack {
 			return nil
 		}
@@ -142,7 +154,7 @@ func (x *exchange) rawValue() error {
 		return err
 	}
 	r.Wait = 0
-	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error { return x.writeValue(page, r.Offset) })
+	return x.read(r.ReadRequest, func(page extension.Page) error { return x.writeValue(page, r.Offset) })
 }
 
 func (x *exchange) writeValue(page extension.Page, offset int64) error {

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"ringlog/extension"
+	"ringlog/internal/base/goheap"
 	"ringlog/internal/base/jsonbytes"
 	"ringlog/record/recordjson"
 )
@@ -40,7 +41,7 @@ func (e *encoder) number(before string, n int64) {
 // flush writes what is encoded and gives up the buffer, so that a stream holds none while it waits for records.
 func (e *encoder) flush() error {
 	e.writeChunk()
-	recycle(e.out)
+	goheap.Bytes.Recycle(e.out)
 	e.out = nil
 	return e.err
 }
@@ -58,7 +59,7 @@ func (e *encoder) makeRoom(size int) {
 		e.writeChunk()
 	}
 	if needed := len(e.out) + jsonbytes.EscapeBytes*size + spareBytes; needed > cap(e.out) {
-		e.out = grow(e.out, max(needed, min(8*cap(e.out), chunkBytes)))
+		e.out = goheap.Bytes.Grow(e.out, max(needed, min(8*cap(e.out), chunkBytes)))
 	}
 }
 
@@ -85,7 +86,12 @@ func (e *encoder) members(before string, r *extension.Record, after string) {
 func (e *encoder) field(opening string, content []byte, binary bool) {
 	e.makeRoom(0)
 	e.raw(opening)
-	if binary = binary || !jsonbytes.ValidUTF8(content); binary {
+	plain := 0 // the bytes at the start that need neither validation nor escapes
+	if !binary {
+		plain = jsonbytes.PlainASCII(content)
+		binary = !jsonbytes.ValidUTF8(content[plain:])
+	}
+	if binary {
 		e.raw(recordjson.Base64Suffix)
 	}
 	if content == nil {
@@ -95,15 +101,18 @@ func (e *encoder) field(opening string, content []byte, binary bool) {
 	for e.raw(`":"`); len(content) > 0; {
 		n := min(len(content), pieceBytes)
 		e.makeRoom(n)
-		if binary {
+		switch {
+		case binary:
 			e.out = base64.StdEncoding.AppendEncode(e.out, content[:n])
-		} else {
+		case n <= plain:
+			e.out = append(e.out, content[:n]...)
+		default:
 			for n < len(content) && !utf8.RuneStart(content[n]) {
 				n++
 			}
-			e.out = escaper.Append(e.out, content[:n])
+			e.out = escaper.Append(append(e.out, content[:plain]...), content[plain:n])
 		}
-		content = content[n:]
+		content, plain = content[n:], max(plain-n, 0)
 	}
 	e.raw(`"`)
 }

@@ -141,7 +141,7 @@ func (x *exchange) committed() error {
 	if err != nil {
 		return err
 	}
-	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
+	return x.respondOffsets(positions)
 }
 
 func (x *exchange) commit() error {
@@ -167,5 +167,5 @@ func (x *exchange) commit() error {
 	if err := x.session.Commit(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"), positions...); err != nil {
 		return err
 	}
-	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
+	return x.respondOffsets(positions)
 }

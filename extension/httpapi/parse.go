@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ringlog/extension"
+	"ringlog/internal/base/goheap"
 	"ringlog/record/recordjson"
 )
 
@@ -17,6 +18,8 @@ const (
 
 var errTooMany = fmt.Errorf("a request takes at most %d records and %d headers", recordsMax, headersMax)
 
+var recordSlices = goheap.SlicePool[extension.Record]{Clear: true}
+
 // parser reads the records of a produce request.
 type parser struct {
 	*recordjson.Scanner
@@ -26,6 +29,7 @@ type parser struct {
 }
 
 // parseRecords reads {"records":[...]} or a bare array, or with ndjson a sequence of records. The records point into body.
+// The caller may give their slice to recordSlices.
 func parseRecords(body []byte, ndjson bool, to destination) ([]extension.Record, error) {
 	body, err := withoutBOM(body)
 	if err != nil {
@@ -87,7 +91,8 @@ func (p *parser) record() error {
 	if !r.HasValue {
 		return errors.New(`"value" is missing; a tombstone has "value":null`)
 	}
-	p.records, p.inRecord = append(p.records, extension.Record{Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}), false
+	p.records = recordSlices.Append(p.records, extension.Record{Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp})
+	p.inRecord = false
 	return nil
 }
 

@@ -225,3 +225,20 @@ func TestNestingLimitIsExact(t *testing.T) {
 		}
 	}
 }
+
+func TestPlainStartEndsAnywhereInAPiece(t *testing.T) {
+	for _, other := range []string{"", `"`, "é", "\u2028", "\xff"} {
+		for _, edge := range []int{pieceBytes, 2 * pieceBytes} {
+			for plain := edge - 3; plain <= edge+1; plain++ {
+				want := extension.Record{Value: []byte(strings.Repeat("x", plain) + strings.Repeat(other, 3)), Timestamp: time.UnixMilli(5)}
+				line := encoded(&want, false)
+				if bytes.ContainsRune(line, '\u2028') {
+					t.Errorf("a line separator after %d bytes is not escaped", plain)
+				}
+				if got, err := parseRecords(line, true, destination{}); err != nil || !reflect.DeepEqual(got, []extension.Record{want}) {
+					t.Errorf("%q after %d bytes: the record changed (%v)", other, plain, err)
+				}
+			}
+		}
+	}
+}

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"math"
-	"net/http"
 	"strings"
 
 	"ringlog/extension"
@@ -45,10 +44,6 @@ type position struct {
 	Offset    int64 `json:"offset"`
 }
 
-type offsetsBody struct {
-	Offsets []position `json:"offsets"`
-}
-
 func positionsOf(positions []extension.Position) []position {
 	converted := make([]position, len(positions))
 	for i, p := range positions {
@@ -85,6 +80,7 @@ func (x *exchange) produce() error {
 			if records, err = parseRecords(body, format == formatNDJSON, destination{x.r.PathValue("topic"), partition}); err != nil {
 				return err
 			}
+			defer recordSlices.Recycle(records)
 		} else if x.query.Has("key") {
 			records[0].Key = append([]byte{}, x.query.Get("key")...)
 		}
@@ -94,5 +90,23 @@ func (x *exchange) produce() error {
 	if err != nil {
 		return err
 	}
-	return respond(x, http.StatusOK, offsetsBody{positionsOf(x.stored)})
+	return x.respondOffsets(x.stored)
+}
+
+// respondOffsets sends {"offsets":[...]}. With small records, encoding/json would take a tenth of a produce request's time.
+func (x *exchange) respondOffsets(positions []extension.Position) error {
+	x.w.Header().Set("Content-Type", jsonType+withCharset)
+	e := encoder{write: x.write}
+	e.makeRoom(0)
+	e.raw(`{"offsets":[`)
+	opening := `{"partition":`
+	for _, p := range positions {
+		e.makeRoom(0)
+		e.number(opening, int64(p.Partition))
+		e.number(`,"offset":`, p.Offset)
+		e.raw("}")
+		opening = `,{"partition":`
+	}
+	e.raw("]}\n")
+	return e.flush()
 }

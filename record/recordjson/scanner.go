@@ -137,10 +137,16 @@ func (s *Scanner) text() ([]byte, error) {
 		return nil, s.Expected("a string in double quotes")
 	}
 	rest := s.data[s.at:]
-	written, read := jsonbytes.Unescape(rest)
+	plain := jsonbytes.PlainASCII(rest)
+	if jsonbytes.ByteAt(rest, plain) == '"' {
+		s.at += plain + 1
+		return rest[:plain:plain], nil
+	}
+	written, read := jsonbytes.Unescape(rest[plain:])
+	written, read = plain+written, plain+read
 	s.at += read
 	switch {
-	case !jsonbytes.ValidUTF8(rest[:written]):
+	case !jsonbytes.ValidUTF8(rest[plain:written]):
 		return nil, errEncoding
 	case read == len(rest):
 		return nil, errors.New("a string does not end")

@@ -1,4 +1,5 @@
-// Package goheap keeps the Go heap from growing with the host's cores, or beyond the memory that the process has.
+// Package goheap keeps the Go heap from growing with the host's cores, or beyond the memory that the process has, and
+// recycles large allocations.
 package goheap
 
 import "runtime"

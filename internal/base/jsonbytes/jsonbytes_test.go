@@ -99,3 +99,21 @@ func FuzzIndex(f *testing.F) {
 		}
 	})
 }
+
+func TestPlainASCIIStopsAtEveryOtherByte(t *testing.T) {
+	const size = 2*blockBytes + 8 + 3
+	for c := range 256 {
+		for _, filler := range []byte(" !#[]\x7f") {
+			for at := range size {
+				text, want := bytes.Repeat([]byte{filler}, size), size
+				text[at] = byte(c)
+				if c < ' ' || c >= utf8.RuneSelf || c == '"' || c == '\\' {
+					want = at
+				}
+				if got := PlainASCII(text); got != want {
+					t.Fatalf("%q: got %d, want %d", text, got, want)
+				}
+			}
+		}
+	}
+}

@@ -41,6 +41,32 @@ func plainPrefix(text []byte) int {
 	return len(text) - len(rest)
 }
 
+// notPlainASCII is special for text that must also be ASCII. The caller masks the result with highBits.
+func notPlainASCII(w uint64) uint64 {
+	return ((w ^ 2*eachByte) - 0x21*eachByte) | ((w ^ '\\'*eachByte) - eachByte) | w
+}
+
+// PlainASCII returns how many bytes at the start of text are ASCII and need no escape in a JSON string. For most
+// strings this one pass replaces both the validation and the search for escapes.
+func PlainASCII(text []byte) int {
+	at := 0
+	for ; at+blockBytes <= len(text); at += blockBytes {
+		block := (*[blockBytes]byte)(text[at : at+blockBytes])
+		if (notPlainASCII(word(block[:]))|notPlainASCII(word(block[8:]))|notPlainASCII(word(block[16:]))|notPlainASCII(word(block[24:])))&highBits != 0 {
+			break
+		}
+	}
+	for ; at+8 <= len(text); at += 8 {
+		if found := notPlainASCII(word(text[at:])) & highBits; found != 0 {
+			return at + bits.TrailingZeros64(found)/8
+		}
+	}
+	for at < len(text) && text[at] >= ' ' && text[at] < utf8.RuneSelf && text[at] != '"' && text[at] != '\\' {
+		at++
+	}
+	return at
+}
+
 // The states of the UTF-8 automaton. Each is the position of its own successor in an entry of transitions, so a step
 // is one load and one shift.
 const (
