@@ -18,6 +18,9 @@ type Client struct {
 // goroutine. A read on another goroutine waits only for appends to its own topics and a long poll for none, so an
 // offline partition stops no subscription. The records must not change until then is called.
 //
+// If the append fails, Commit, Trim and the acceptance of an earlier job fail with ErrUnavailable in this request and
+// in those that arrive before then is called, until the same records have been stored.
+//
 // then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
 // in order, but possibly on another goroutine and concurrently with the handler of a later request.
 // For a write without a response, then may be nil: a failure then closes the connection.
@@ -34,6 +37,9 @@ func (c *Client) AppendBatch(ctx context.Context, topic string, partition int32,
 	c.pipeline.storeNow()
 	writes := []Write{{Topic: topic, Partition: partition, Records: records, OneBatch: true}}
 	c.pipeline.conn.AppendAll(ctx, writes)
+	if writes[0].Err == nil {
+		c.pipeline.failures.stored(topic, records)
+	}
 	return writes[0].Stored, writes[0].Err
 }
 
@@ -46,13 +52,14 @@ func (c *Client) closeOnFailure(_ *bufio.Writer, _ []Position, err error) {
 // Send sends a message that no request has asked for, such as a greeting or a subscribed record, between two
 // responses. Call it from open or from Go. It does not keep message.
 //
-// A lone message leaves at once, and those that are sent during a write share the next one. Send waits while 64 KiB are
-// waiting for a slow client, and for a handler that has flushed part of its response.
+// A lone message leaves at once, and those that are sent during a write share the next one. Send waits while up to
+// 64 KiB are waiting for a slow client, and for a handler that has flushed part of its response.
 //
-// Commit, Trim and an Acknowledge that accepts a job wait until the client's TCP stack has acknowledged earlier
-// messages, or on platforms other than Linux until they are written to the socket. If the connection ends first, they
-// fail with ErrUnavailable, and Acknowledge releases the jobs that it was to accept. A client that dies still loses
-// what is in its own receive buffer, which only acknowledgements in the protocol can prevent.
+// Commit, Trim and an Acknowledge that accepts a job wait until the client's TCP stack has received earlier messages,
+// or on platforms other than Linux until they are written to the socket. If the connection ends first, they fail with
+// ErrUnavailable, and Acknowledge postpones the jobs that it was to accept. No other operation waits, so an Append can
+// be stored before an earlier message has left. A client that dies still loses what is in its own receive buffer, which
+// only acknowledgements in the protocol can prevent.
 func (c *Client) Send(message []byte) error { return c.pipeline.send(message) }
 
 // Go runs f on a new goroutine. ctx ends with the connection, and a panic closes only the connection. Any goroutine may

@@ -76,6 +76,7 @@ type framed struct {
 	splitter              frontend.Splitter
 	reuse, opensAtOnce    bool
 	open                  func(*Client) Handler
+	batches               batchBudget
 }
 
 func (p *framed) Name() string     { return "framed" }
@@ -84,7 +85,7 @@ func (p *framed) PrefixBytes() int { return max(p.lengthBytes, 1) }
 func (p *framed) NewSession(conn frontend.Conn) frontend.Session {
 	s := &framedSession{framed: p, conn: conn.(Conn), running: p.opensAtOnce, arrived: make(chan struct{}, 1)}
 	s.conn.RejectHTTP()
-	s.pipeline.init(s.conn)
+	s.pipeline.init(s.conn, &p.batches)
 	if s.running {
 		s.conn.Go(s.run)
 	}
@@ -161,6 +162,7 @@ func (s *framedSession) tooLarge() error {
 
 func (s *framedSession) Receive(frame *buffer.Buffer, data []byte) error {
 	request := framedRequest{frame, data[s.lengthBytes : len(data)-len(s.delimiter)], s.conn.Turn(nil)}
+	s.pipeline.failures.arrived.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queue = append(s.queue, request); !s.running {
@@ -256,6 +258,7 @@ func (s *framedSession) serve(ctx context.Context, goroutine uint64, request fra
 	err := s.handle(ctx, body, p.response)
 	p.handler.Store(0)
 	returned = true
+	p.failures.finished.Add(1)
 	// The frame is held also for a copy, so that the request counts as memory in use.
 	if err = cmp.Or(err, p.endRequest(request.frame, request.turn)); err != nil {
 		p.respond()

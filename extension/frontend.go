@@ -65,9 +65,10 @@ type Conn interface {
 	Go(f func(ctx context.Context))
 	// Ended reports whether the connection is closed. If it is false in the Release of a reply, the reply was written.
 	Ended() bool
-	// AwaitReceived returns when the client's TCP stack has acknowledged the pushes that are written. It returns
-	// net.ErrClosed if the connection ends first, as it does when the client stalls. Only Linux can tell, so on other
-	// platforms it returns at once.
+	// AwaitReceived returns when the client's TCP stack has acknowledged the pushes that are written, except for a
+	// remainder of less than two segments whose acknowledgement it may be delaying. It returns net.ErrClosed
+	// if the connection ends first, as it does when the client stalls. Only Linux can tell, so on other platforms
+	// it returns at once.
 	AwaitReceived(ctx context.Context) error
 	// AppendAll is Append for several writes, which share commits. Each partition gets its records in order, and each
 	// write succeeds or fails on its own.

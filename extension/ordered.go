@@ -13,8 +13,10 @@ package extension
 //
 // A subscription thus goes on while an append waits for an offline partition. A long poll gets the appended records
 // when they arrive. The first row is beforeOperation, which the broker calls for every operation.
+// failed_appends.go says what happens if one of those appends has failed.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -22,6 +24,9 @@ import (
 	"slices"
 	"time"
 )
+
+// failedOutputDelay keeps a job whose output always fails from being delivered in a tight loop.
+const failedOutputDelay = time.Second
 
 // orderedSession is the Session of a Client.
 type orderedSession struct {
@@ -58,6 +63,15 @@ func (s orderedSession) afterMessages(ctx context.Context) (context.Context, err
 	return ctx, err
 }
 
+// beforeProgress precedes a Commit or a Trim, and returns its context.
+func (s orderedSession) beforeProgress(ctx context.Context) (context.Context, error) {
+	s.pipeline.storeNow()
+	if err := s.pipeline.failures.blocksProgress(ctx); err != nil {
+		return ctx, err
+	}
+	return s.afterMessages(ctx)
+}
+
 func (s orderedSession) Login(ctx context.Context, credentials Credentials) error {
 	s.pipeline.storeNow() // earlier writes are those of the earlier user
 	return s.Session.Login(ctx, credentials)
@@ -65,7 +79,11 @@ func (s orderedSession) Login(ctx context.Context, credentials Credentials) erro
 
 func (s orderedSession) Append(ctx context.Context, topic string, partition int32, records ...Record) ([]Position, error) {
 	s.pipeline.storeNow()
-	return s.Session.Append(ctx, topic, partition, records...)
+	stored, err := s.Session.Append(ctx, topic, partition, records...)
+	if err == nil {
+		s.pipeline.failures.stored(topic, records)
+	}
+	return stored, err
 }
 
 func (s orderedSession) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
@@ -79,8 +97,7 @@ func (s orderedSession) DeleteTopic(ctx context.Context, name string) error {
 }
 
 func (s orderedSession) Trim(ctx context.Context, topic string, partition int32, offset int64) (int64, error) {
-	s.pipeline.storeNow()
-	ctx, err := s.afterMessages(ctx)
+	ctx, err := s.beforeProgress(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -136,8 +153,7 @@ func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partiti
 }
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
-	s.pipeline.storeNow()
-	ctx, err := s.afterMessages(ctx)
+	ctx, err := s.beforeProgress(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,10 +162,13 @@ func (s orderedSession) Commit(ctx context.Context, group, topic string, positio
 
 func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error {
 	s.beforeRead(request.Topic, request.Wait)
-	return s.Session.FetchJobs(ctx, request, use)
+	return s.Session.FetchJobs(ctx, request, func(job Job) error {
+		s.pipeline.failures.fetched(ctx, job.Receipt)
+		return use(job)
+	})
 }
 
-// Acknowledge releases the jobs to accept if a message was lost, since that may have been one of them.
+// Acknowledge gives a job back instead of accepting it if its message or its output may have been lost.
 func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, acks ...Acknowledgement) ([]error, error) {
 	endsJob := func(a Acknowledgement) bool { return a.Outcome == Accept || a.Outcome == Reject }
 	if slices.ContainsFunc(acks, endsJob) {
@@ -160,24 +179,37 @@ func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, ac
 		return s.Session.Acknowledge(ctx, group, topic, acks...)
 	}
 	ctx, err := s.afterMessages(ctx)
-	if err == nil {
-		return s.Session.Acknowledge(ctx, group, topic, acks...)
-	}
-	if !errors.Is(err, errUnsent) {
+	unsent := errors.Is(err, errUnsent)
+	if unsent {
+		ctx = context.WithoutCancel(ctx) // it has usually ended with the connection
+	} else if err != nil {
 		return nil, err
 	}
-	released := slices.Clone(acks)
-	for i := range released {
+	acks = slices.Clone(acks)
+	refusals := make([]error, len(acks))
+	for i := range acks {
 		if accepts(acks[i]) {
-			released[i] = Acknowledgement{Receipt: acks[i].Receipt, Outcome: Release, Reason: errUnsent.Message}
+			acks[i], refusals[i] = s.checkAcceptance(ctx, acks[i], unsent)
 		}
 	}
-	// ctx has usually ended with the connection.
-	results, err := s.Session.Acknowledge(context.WithoutCancel(ctx), group, topic, released...)
+	results, err := s.Session.Acknowledge(ctx, group, topic, acks...)
 	for i := range results {
-		if accepts(acks[i]) && results[i] == nil {
-			results[i] = errUnsent
-		}
+		results[i] = cmp.Or(results[i], refusals[i])
 	}
 	return results, err
+}
+
+// checkAcceptance returns accept, or what takes its place and why. A job that may have succeeded is postponed, since a
+// release could make it dead.
+func (s orderedSession) checkAcceptance(ctx context.Context, accept Acknowledgement, unsent bool) (Acknowledgement, error) {
+	reported, err := s.pipeline.failures.blocksJob(ctx, accept.Receipt)
+	switch {
+	case err != nil && reported: // the frontend may know that the failure belongs to another job
+		return Acknowledgement{Receipt: accept.Receipt, Outcome: Postpone, Delay: failedOutputDelay}, err
+	case err != nil:
+		return Acknowledgement{Receipt: accept.Receipt, Outcome: Release, Reason: "an append before the job's acceptance failed"}, err
+	case unsent:
+		return Acknowledgement{Receipt: accept.Receipt, Outcome: Postpone}, errUnsent
+	}
+	return accept, nil
 }

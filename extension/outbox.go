@@ -13,23 +13,20 @@ package extension
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 
 	"ringlog/frontend"
 )
 
-// batchBytesMax bounds the batch that is being written, and the one that waits. A larger message is not copied.
-const batchBytesMax = 64 << 10
-
-// batches are pooled, so that an idle connection keeps none.
-var batches = sync.Pool{New: func() any { return new([]byte) }}
-
 type outbox struct {
 	conn    Conn
+	budget  *batchBudget
 	release func() // onWritten, bound once
 
 	mu      sync.Mutex
 	waiting *[]byte   // the next batch, or nil
+	unsent  []byte    // the batch that was waiting when the outbox failed
 	writing [1][]byte // what the connection has; nil if idle
 	pooled  *[]byte   // the batch in writing, unless that is a caller's message
 	// accepted, written and received count bytes since the connection began. Only awaitReceived advances the last.
@@ -38,36 +35,35 @@ type outbox struct {
 	changed                     chan struct{} // closed after the next write; nil if nobody waits
 }
 
-func (o *outbox) init(conn Conn) { o.conn, o.release = conn, o.onWritten }
+func (o *outbox) init(conn Conn, budget *batchBudget) {
+	o.conn, o.budget, o.release = conn, budget, o.onWritten
+}
 
 // put waits until there is room for message, which it does not keep. REQUIRES: no other put is running.
 func (o *outbox) put(message []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for !o.failed && !o.hasRoom(len(message)) {
+	for !o.failed {
+		if len(message) == 0 {
+			return nil
+		}
+		if batch := o.budget.grow(o.waiting, len(message)); batch != nil {
+			o.waiting = batch
+			return o.putCopy(message)
+		}
+		if o.idle() {
+			return o.putUncopied(message)
+		}
 		_ = o.wait(context.Background()) // a connection that ends releases its write
 	}
-	switch {
-	case o.failed:
-		return net.ErrClosed
-	case len(message) == 0:
-		return nil
-	case len(message) > batchBytesMax:
-		if !o.push(message) {
-			return net.ErrClosed
-		}
-		o.accepted += int64(len(message))
-		if err := o.awaitLocked(context.Background()); err != nil {
-			o.accepted = o.written // the caller knows
-			return err
-		}
-		return nil
-	}
-	if o.waiting == nil {
-		o.waiting = batches.Get().(*[]byte)
-	}
+	return net.ErrClosed
+}
+
+// putCopy adds message to the waiting batch, which has room for it.
+func (o *outbox) putCopy(message []byte) error {
 	*o.waiting = append(*o.waiting, message...)
 	if o.idle() && !o.pushWaiting() {
+		o.budget.free(o.waiting)
 		o.waiting = nil
 		return net.ErrClosed
 	}
@@ -75,14 +71,20 @@ func (o *outbox) put(message []byte) error {
 	return nil
 }
 
-func (o *outbox) idle() bool { return o.writing[0] == nil }
-
-func (o *outbox) hasRoom(bytes int) bool {
-	if o.waiting != nil {
-		bytes += len(*o.waiting)
+// putUncopied returns when a message that fits in no batch is written. REQUIRES: the outbox is idle.
+func (o *outbox) putUncopied(message []byte) error {
+	if !o.push(message) {
+		return net.ErrClosed
 	}
-	return o.idle() || bytes <= batchBytesMax
+	o.accepted += int64(len(message))
+	if err := o.awaitLocked(context.Background()); err != nil {
+		o.accepted = o.written // the caller knows
+		return err
+	}
+	return nil
 }
+
+func (o *outbox) idle() bool { return o.writing[0] == nil }
 
 // push reports whether the connection has taken data. REQUIRES: mu is held, and the outbox is idle.
 func (o *outbox) push(data []byte) bool {
@@ -111,13 +113,12 @@ func (o *outbox) onWritten() {
 		o.written += int64(len(o.writing[0]))
 	}
 	o.writing[0] = nil
-	if o.pooled != nil {
-		*o.pooled = (*o.pooled)[:0]
-		batches.Put(o.pooled)
-		o.pooled = nil
-	}
-	if o.waiting != nil && !o.failed {
-		o.pushWaiting()
+	o.budget.free(o.pooled)
+	o.pooled = nil
+	if o.waiting != nil && (o.failed || !o.pushWaiting()) {
+		o.unsent = slices.Clone(*o.waiting) // the budget must not depend on a later response
+		o.budget.free(o.waiting)
+		o.waiting = nil
 	}
 	if o.changed != nil {
 		close(o.changed)
@@ -183,8 +184,8 @@ func (o *outbox) awaitLocked(ctx context.Context) error {
 func (o *outbox) precede(response []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.awaitLocked(context.Background()) != nil && o.waiting != nil {
-		response, o.waiting = append(*o.waiting, response...), nil
+	if o.awaitLocked(context.Background()) != nil && o.unsent != nil {
+		response, o.unsent = append(o.unsent, response...), nil
 	}
 	return response
 }

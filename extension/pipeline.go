@@ -45,13 +45,16 @@ type step struct {
 	start func(context.Context)
 	frame *buffer.Buffer // at the end of a request
 	turn  frontend.Turn  // likewise
+	// request is the number of the request, in an append or a goroutine to start.
+	request uint64
 }
 
 type pipeline struct {
 	conn Conn
 	ctx  context.Context // of the connection
 
-	outbox outbox
+	outbox   outbox
+	failures failedAppends
 	// hasSent is set by the first Send or Flush. Until then, outbox has taken only what overflowed the response buffer.
 	hasSent atomic.Bool
 	// handler is the goroutineID of the running handler. It is 0 between requests, and while that goroutine may call
@@ -73,6 +76,7 @@ type pipeline struct {
 	ended      int     // the steps of requests whose handler has returned
 	appends    int     // among steps
 	collected  []Write // not yet given to the broker
+	collector  uint64  // the request of the first of them
 	inProgress []Write // given to the broker, which fills in the results
 	stored     []Write // the results for the first appends of steps
 	timer      *time.Timer
@@ -82,9 +86,9 @@ type pipeline struct {
 	sending chan struct{}
 }
 
-func (p *pipeline) init(conn Conn) {
+func (p *pipeline) init(conn Conn, batches *batchBudget) {
 	p.conn, p.sending = conn, make(chan struct{}, 1)
-	p.outbox.init(conn)
+	p.outbox.init(conn, batches)
 	conn.BeforeOperation(p.beforeOperation)
 }
 
@@ -93,6 +97,9 @@ func (p *pipeline) inHandler() bool {
 	id := p.handler.Load()
 	return id != 0 && id == goroutineID()
 }
+
+// request returns the number of the request that is being served. REQUIRES: called by the handler.
+func (p *pipeline) request() uint64 { return p.failures.finished.Load() + 1 }
 
 // storeNow is store before an operation of the session.
 func (p *pipeline) storeNow() {
@@ -154,10 +161,13 @@ func (p *pipeline) appendThen(w Write, then func(*bufio.Writer, []Position, erro
 		bytes += len(w.Records[i].Key) + len(w.Records[i].Value)
 	}
 	p.mu.Lock()
+	if len(p.collected) == 0 {
+		p.collector = p.request()
+	}
 	p.collected = append(p.collected, w)
 	p.appends++
 	p.mu.Unlock()
-	if p.add(step{then: then}, bytes) {
+	if p.add(step{then: then, request: p.request()}, bytes) {
 		return
 	}
 	defer p.handler.Store(p.handler.Swap(0))
@@ -181,11 +191,11 @@ func (p *pipeline) hasSteps() bool {
 
 func (p *pipeline) start(f func(context.Context)) {
 	if !p.inHandler() {
-		p.conn.Go(f)
+		p.conn.Go((&origin{request: p.failures.finished.Load()}).attach(f))
 		return
 	}
 	_ = p.hold() // endRequest finds the error again
-	p.add(step{start: f}, 0)
+	p.add(step{start: f, request: p.request()}, 0)
 	p.mark()
 }
 
@@ -255,7 +265,7 @@ func (p *pipeline) flush(text []byte) error {
 	if len(steps) == 0 {
 		return p.outbox.put(text)
 	}
-	if err := p.outbox.put(append(render(steps, results), text...)); err != nil {
+	if err := p.outbox.put(append(p.render(steps, results), text...)); err != nil {
 		return err
 	}
 	p.startAll(steps)
@@ -282,13 +292,14 @@ func (p *pipeline) store() bool {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	p.mu.Lock()
-	writes := p.collected
+	writes, request := p.collected, p.collector
 	p.collected, p.inProgress = nil, writes
 	p.mu.Unlock()
 	if len(writes) == 0 {
 		return false
 	}
 	p.conn.AppendAll(p.ctx, writes)
+	p.failures.ended(writes, request)
 	for i := range writes {
 		writes[i].Records = nil // the result waits until the handler returns, and counts against no limit of bytes
 	}
@@ -376,18 +387,19 @@ func (p *pipeline) renderEnded(steps []step, results []Write) []byte {
 			p.conn.Close(errThenPanicked)
 		}
 	}()
-	text := render(steps, results)
+	text := p.render(steps, results)
 	rendered = true
 	return text
 }
 
 var renderers = sync.Pool{New: func() any { return bufio.NewWriter(nil) }}
 
-// render returns the bytes of steps.
-func render(steps []step, results []Write) []byte {
+// render returns the bytes of steps, and calls the functions of their appends.
+func (p *pipeline) render(steps []step, results []Write) []byte {
 	if len(steps) == 2 && steps[1].frame != nil && len(results) == 0 {
 		return steps[0].text
 	}
+	defer p.failures.report(steps, results)
 	var text bytes.Buffer // whose writes do not fail
 	out := renderers.Get().(*bufio.Writer)
 	out.Reset(&text)

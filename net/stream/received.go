@@ -6,6 +6,11 @@ package stream
 // The kernel does not signal acknowledgements, so a waiter polls. The sweep closes a peer that acknowledges nothing
 // while somebody waits. The connection takes a last sample before it closes the socket, so that a peer which reads
 // everything and leaves at once counts as having received it.
+//
+// A peer may delay the acknowledgement of less than two full segments, by 40 ms on Linux and up to 200 ms elsewhere, and
+// a sender cannot ask for it. Waiting for that would limit a frontend to a few messages a second. Such a remainder
+// therefore counts as received if all of it has been transmitted to a peer that was just heard from, and no reset has
+// come back within two round trips.
 
 import (
 	"context"
@@ -25,7 +30,21 @@ const (
 	// After that, it sleeps for a fraction of the time that it has waited.
 	receiptPollDivisor = 8
 	receiptPollMax     = 100 * time.Millisecond
+	// receiptSilenceMax is how recently a peer that delays an acknowledgement must have sent something.
+	receiptSilenceMax = 250 * time.Millisecond
 )
+
+// flight is what the kernel knows about the bytes that the peer has yet to acknowledge.
+type flight struct {
+	healthy                   bool // both directions are open, and nothing is known to be lost
+	unsentBytes, segmentBytes uint64
+	silence, roundTrip        time.Duration
+}
+
+// mayBeDelayed reports whether a peer that has all the bytes may be holding back their acknowledgement.
+func (f flight) mayBeDelayed(bytes uint64) bool {
+	return f.healthy && f.unsentBytes == 0 && bytes < 2*f.segmentBytes && f.silence <= receiptSilenceMax
+}
 
 // receipts is what is known about the peer's acknowledgements.
 type receipts struct {
@@ -62,7 +81,7 @@ func (c *connection) keepReceipts() {
 	}
 }
 
-// AwaitReceived returns when the peer has acknowledged the pushes that are written, or at once where the platform
+// AwaitReceived returns when the peer has received the pushes that are written, or at once where the platform
 // cannot tell. It returns net.ErrClosed if the connection has ended before that. REQUIRES: Options.WriteTimeoutByProgress.
 func (c *connection) AwaitReceived(ctx context.Context) error {
 	if !c.heavy.Load() {
@@ -71,13 +90,23 @@ func (c *connection) AwaitReceived(ctx context.Context) error {
 	c.receipts.waiters.Add(1)
 	defer c.receipts.waiters.Add(-1)
 	target := uint64(math.MaxUint64)
+	var delayedSince time.Time
 	for began := time.Now(); ; {
 		closed, cancelled := c.closed.Load(), ctx.Err() // first, so that a sample follows them
 		taken, end := c.sampleReceipts()
 		target = min(target, end)
-		switch waited := time.Since(began); {
-		case taken >= target:
+		if taken >= target {
 			return nil
+		}
+		now := time.Now()
+		if f := c.flight(); !f.mayBeDelayed(target - taken) {
+			delayedSince = time.Time{}
+		} else if delayedSince.IsZero() {
+			delayedSince = now
+		} else if now.Sub(delayedSince) >= 2*f.roundTrip {
+			return nil
+		}
+		switch waited := now.Sub(began); {
 		case closed:
 			return net.ErrClosed
 		case cancelled != nil:

@@ -78,7 +78,7 @@ func TestJobInTheSendBufferIsNotAccepted(t *testing.T) {
 			case <-f.ctx.Done():
 				t.Fatal("a client that does not read was not closed")
 			}
-			if deliveries := fetchJob(f.ctx, f.log).DeliveryCount; deliveries != 2 {
+			if deliveries := fetchJob(f.ctx, f.log).DeliveryCount; deliveries != 1 {
 				t.Errorf("the next worker got delivery %d", deliveries)
 			}
 		})
@@ -126,5 +126,23 @@ func TestReceivedJobIsAccepted(t *testing.T) {
 				t.Errorf("Acknowledge: %v", err)
 			}
 		})
+	}
+}
+
+func TestJobThatIsSentToAClosedSocketIsNotAccepted(t *testing.T) {
+	t.Parallel()
+	fetched, outcomes := make(chan struct{}), make(chan error, 1)
+	_, conn := startWithJob(t, "", false, func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+		job := fetchJob(ctx, c)
+		close(fetched)
+		<-c.InputEnded()
+		check(c.Send([]byte("job"))) // the broker cannot yet tell a closed socket from a half-closed one
+		outcomes <- acceptJob(context.WithoutCancel(ctx), c, job)
+	})
+	must(io.WriteString(conn, "\n"))
+	<-fetched
+	check(conn.Close())
+	if err := <-outcomes; !errors.Is(err, extension.ErrUnavailable) {
+		t.Errorf("Acknowledge: %v", err)
 	}
 }

@@ -77,7 +77,7 @@ func TestUnsentJobIsNotAccepted(t *testing.T) {
 	case <-f.ctx.Done():
 		t.Fatal("a client that does not read was not closed")
 	}
-	if deliveries := fetchJob(f.ctx, f.log).DeliveryCount; deliveries != 2 {
+	if deliveries := fetchJob(f.ctx, f.log).DeliveryCount; deliveries != 1 {
 		t.Errorf("the next worker got delivery %d", deliveries)
 	}
 }
@@ -165,7 +165,7 @@ func fetchJob(ctx context.Context, log extension.Log) (job extension.Job) {
 	return job
 }
 
-func TestUnsentJobIsReleasedAtAnotherNodeWithAnEndedContext(t *testing.T) {
+func TestUnsentJobIsGivenBackAtAnotherNodeWithAnEndedContext(t *testing.T) {
 	t.Parallel()
 	outcomes := make(chan error, 1)
 	request := extension.JobRequest{Group: "g", Topic: "t", JobsMax: 1, Wait: patience}

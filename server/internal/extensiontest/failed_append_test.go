@@ -1,0 +1,93 @@
+package extensiontest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"ringlog/extension"
+)
+
+// failAppend appends to a partition that the topic t does not have.
+func failAppend(c *extension.Client) {
+	c.AppendThen("t", 7, func(*bufio.Writer, []extension.Position, error) {}, extension.Record{Value: []byte("output")})
+}
+
+// giveUpInput accepts a job, commits and trims, and returns a line with the outcomes.
+func giveUpInput(ctx context.Context, c *extension.Client, job extension.Job) string {
+	results, err := c.Acknowledge(ctx, "g", "t", extension.Acknowledgement{Receipt: job.Receipt, Outcome: extension.Accept})
+	committed := c.Commit(ctx, "c", "t", extension.Position{Offset: 1})
+	_, trimmed := c.Trim(ctx, "t", 0, 1)
+	return fmt.Sprintln(codeOf(errors.Join(append(results, err)...)), codeOf(committed), codeOf(trimmed))
+}
+
+func TestFailedAppendKeepsItsInput(t *testing.T) {
+	t.Parallel()
+	const blocked, passed = "unavailable unavailable unavailable\n", "ok ok ok\n"
+	for _, c := range []struct {
+		name string
+		// Each exchange is sent after the responses to the one before. A request is a list of actions.
+		exchanges [][2]string
+		// delivery is the count of the job's next delivery, or 0 if it is accepted.
+		delivery int
+	}{
+		{"same request", [][2]string{{"fetch fail finish\n", blocked}}, 2},
+		{"after a flush", [][2]string{{"fetch fail flush finish\n", blocked}}, 1},
+		{"goroutine of the request", [][2]string{{"fetch fail go\n", blocked}}, 1},
+		{"pipelined request", [][2]string{{"fetch fail flush\nfinish\n", blocked}}, 1},
+		{"after another append", [][2]string{{"fetch fail flush other finish\n", blocked}}, 1},
+		{"after the response", [][2]string{{"fetch fail say\n", "said\n"}, {"finish\n", passed}}, 0},
+		{"after a retry", [][2]string{{"fetch fail flush retry finish\n", passed}}, 0},
+		{"job that is fetched later", [][2]string{{"fail flush fetch finish\n", "ok unavailable unavailable\n"}}, 0},
+		{"earlier subscription", [][2]string{{"subscribe say\n", "said\n"}, {"fail wake\n", "ok\n"}}, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			var job extension.Job
+			wake, committed := make(chan struct{}), make(chan error)
+			f, conn := serveLines(t, func(ctx context.Context, c *extension.Client, line string, out *bufio.Writer) {
+				for action := range strings.FieldsSeq(line) {
+					switch action {
+					case "fetch":
+						job = fetchJob(ctx, c)
+					case "fail":
+						failAppend(c)
+					case "flush":
+						check(out.Flush())
+					case "say":
+						fmt.Fprintln(out, "said")
+					case "retry":
+						must(c.Append(ctx, "t", 0, extension.Record{Value: []byte("output")}))
+					case "other":
+						must(c.Append(ctx, "other", 0, extension.Record{Value: []byte("output")}))
+					case "finish":
+						fmt.Fprint(out, giveUpInput(ctx, c, job))
+					case "go":
+						c.Go(func(ctx context.Context) { check(c.Send([]byte(giveUpInput(ctx, c, job)))) })
+					case "subscribe":
+						c.Go(func(ctx context.Context) {
+							<-wake
+							committed <- c.Commit(ctx, "c", "t", extension.Position{Offset: 1})
+						})
+					case "wake":
+						close(wake)
+						fmt.Fprintln(out, codeOf(<-committed))
+					}
+				}
+			})
+			must(f.log.Append(f.ctx, "t", 0, extension.Record{}))
+			for _, e := range c.exchanges {
+				exchange(t, conn, e[0], e[1])
+			}
+			if c.delivery == 0 {
+				return
+			}
+			if got := fetchJob(f.ctx, f.log).DeliveryCount; got != c.delivery {
+				t.Errorf("the next worker got delivery %d, want %d", got, c.delivery)
+			}
+		})
+	}
+}
