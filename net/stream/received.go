@@ -37,6 +37,7 @@ const (
 // flight is what the kernel knows about the bytes that the peer has yet to acknowledge.
 type flight struct {
 	healthy                   bool // both directions are open, and nothing is known to be lost
+	reset                     bool // the peer will acknowledge nothing more
 	unsentBytes, segmentBytes uint64
 	silence, roundTrip        time.Duration
 }
@@ -92,14 +93,14 @@ func (c *connection) AwaitReceived(ctx context.Context) error {
 	target := uint64(math.MaxUint64)
 	var delayedSince time.Time
 	for began := time.Now(); ; {
-		closed, cancelled := c.closed.Load(), ctx.Err() // first, so that a sample follows them
+		f, closed, cancelled := c.flight(), c.closed.Load(), ctx.Err() // first, so that a sample follows them
 		taken, end := c.sampleReceipts()
 		target = min(target, end)
 		if taken >= target {
 			return nil
 		}
 		now := time.Now()
-		if f := c.flight(); !f.mayBeDelayed(target - taken) {
+		if !f.mayBeDelayed(target - taken) {
 			delayedSince = time.Time{}
 		} else if delayedSince.IsZero() {
 			delayedSince = now
@@ -107,7 +108,7 @@ func (c *connection) AwaitReceived(ctx context.Context) error {
 			return nil
 		}
 		switch waited := now.Sub(began); {
-		case closed:
+		case closed || f.reset:
 			return net.ErrClosed
 		case cancelled != nil:
 			return cancelled

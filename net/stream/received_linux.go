@@ -15,6 +15,7 @@ func (c *connection) flight() (f flight) {
 		}
 		f = flight{
 			healthy:      info.State == unix.BPF_TCP_ESTABLISHED && info.Retransmits == 0 && info.Retrans == 0 && info.Lost == 0,
+			reset:        info.State == unix.BPF_TCP_CLOSE,
 			unsentBytes:  uint64(info.Notsent_bytes),
 			segmentBytes: uint64(info.Snd_mss),
 			silence:      time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond,

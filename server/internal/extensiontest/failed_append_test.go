@@ -79,8 +79,12 @@ func TestFailedAppendKeepsItsInput(t *testing.T) {
 				}
 			})
 			must(f.log.Append(f.ctx, "t", 0, extension.Record{}))
+			responses := bufio.NewReader(conn)
 			for _, e := range c.exchanges {
-				exchange(t, conn, e[0], e[1])
+				must(fmt.Fprint(conn, e[0]))
+				if got := must(responses.ReadString('\n')); got != e[1] {
+					t.Fatalf("%q: got %q, want %q", e[0], got, e[1])
+				}
 			}
 			if c.delivery == 0 {
 				return

@@ -132,7 +132,7 @@ func TestReceivedJobIsAccepted(t *testing.T) {
 func TestJobThatIsSentToAClosedSocketIsNotAccepted(t *testing.T) {
 	t.Parallel()
 	fetched, outcomes := make(chan struct{}), make(chan error, 1)
-	_, conn := startWithJob(t, "", false, func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+	_, conn := startWithJob(t, "ringlog.connections.stall.timeout.ms=3600000", false, func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
 		job := fetchJob(ctx, c)
 		close(fetched)
 		<-c.InputEnded()
@@ -144,5 +144,19 @@ func TestJobThatIsSentToAClosedSocketIsNotAccepted(t *testing.T) {
 	check(conn.Close())
 	if err := <-outcomes; !errors.Is(err, extension.ErrUnavailable) {
 		t.Errorf("Acknowledge: %v", err)
+	}
+}
+
+func TestAppendDoesNotWaitForEarlierMessages(t *testing.T) {
+	t.Parallel()
+	outcomes := make(chan error, 1)
+	_, conn := startWithJob(t, "", false, func(ctx context.Context, c *extension.Client, _ string, _ *bufio.Writer) {
+		check(c.Send([]byte(overReceiveBuffer)))
+		_, err := c.Append(ctx, "t", 0, extension.Record{})
+		outcomes <- err
+	})
+	must(io.WriteString(conn, "\n"))
+	if err := <-outcomes; err != nil {
+		t.Errorf("Append: %v", err)
 	}
 }
