@@ -42,13 +42,17 @@ const (
 // from being served.
 type Memory struct {
 	limit int64
-	mu    struct {
+	// bothEnds is set by NewServingBothEnds.
+	bothEnds bool
+	mu       struct {
 		sync.Mutex
 		used int64
 		// parked is the sum of the reservations of Park.
 		parked int64
 		// waiting is the line, in order of arrival.
 		waiting []*memoryWait
+		// newestNext says that the next grant goes to the end of the line.
+		newestNext bool
 		// oldest and newest are the ends of the list of answers that are not sent yet, by when they were last seen to be read.
 		oldest, newest *Holding
 		waits, evicted int64
@@ -87,6 +91,10 @@ type busyConn interface {
 
 // New returns a budget of limit bytes.
 func New(limit int64) *Memory { return &Memory{limit: limit} }
+
+// NewServingBothEnds returns a budget whose grants alternate between the oldest and the newest request in line. It suits
+// a line that may be full of stuck clients: a newcomer waits for one round of evictions instead of all, and nobody starves.
+func NewServingBothEnds(limit int64) *Memory { return &Memory{limit: limit, bothEnds: true} }
 
 // Usage is a snapshot of a Memory's counters.
 type Usage struct{ LimitBytes, InUseBytes, Waits, Evicted int64 }
@@ -270,15 +278,20 @@ func (m *Memory) unlinkLocked(h *Holding) {
 
 func (m *Memory) grantLocked() {
 	for len(m.mu.waiting) > 0 {
-		first := m.mu.waiting[0]
-		if m.mu.used > 0 && m.mu.used+first.bytes > m.limit {
+		at, rest := 0, m.mu.waiting[1:]
+		if m.mu.newestNext {
+			at, rest = len(rest), m.mu.waiting[:len(rest)]
+		}
+		next := m.mu.waiting[at]
+		if m.mu.used > 0 && m.mu.used+next.bytes > m.limit {
 			return
 		}
-		m.mu.waiting[0] = nil
-		m.mu.waiting = m.mu.waiting[1:]
-		first.holding.bytes = first.bytes
-		m.mu.used += first.bytes
-		close(first.granted)
+		m.mu.waiting[at] = nil
+		m.mu.waiting = rest
+		m.mu.newestNext = m.bothEnds && !m.mu.newestNext
+		next.holding.bytes = next.bytes
+		m.mu.used += next.bytes
+		close(next.granted)
 	}
 }
 

@@ -122,7 +122,7 @@ func (h *hub) init(g *Gateway) {
 	if g.Memory != nil {
 		limit = g.Memory.Usage().LimitBytes
 	}
-	h.g, h.copies, h.cacheBytesMax = g, admission.New(limit/copiesShare), int(limit/cacheShare)
+	h.g, h.copies, h.cacheBytesMax = g, admission.NewServingBothEnds(limit/copiesShare), int(limit/cacheShare)
 	h.flights, h.chunks = map[flightKey]*flight{}, map[feed][]*chunk{}
 }
 

@@ -204,7 +204,12 @@ func TestStuckSubscribersHoldBoundedMemoryOfTheirOwn(t *testing.T) {
 		name          string
 		stuck, size   int
 		healthyWaited time.Duration
-	}{{"small records", 2000, 1000, 0}, {"medium records", 2000, 10_000, 0}, {"large records", 100, 500_000, 2 * time.Second}} {
+	}{
+		{"small records", 2000, 1000, 0},
+		{"medium records", 2000, 10_000, 0},
+		{"large records", 100, 500_000, 2 * time.Second},
+		{"large records and a long line", 2000, 500_000, 5 * time.Second}, // a round of evictions for each record
+	} {
 		t.Run(row.name, func(t *testing.T) {
 			withHub(t, func(h *hubTest) {
 				count := 2_000_000 / row.size
@@ -243,6 +248,9 @@ func TestStuckSubscribersHoldBoundedMemoryOfTheirOwn(t *testing.T) {
 				}
 				if waited := time.Since(began); waited > row.healthyWaited {
 					t.Errorf("a healthy subscriber waited for %v of simulated time", waited)
+				}
+				for h.g.hub.copies.Waiting() > 0 {
+					<-time.After(time.Second)
 				}
 				<-time.After(3 * chunkIdleMax)
 				h.g.hub.mu.Lock()
