@@ -44,9 +44,6 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
-		if d.method == subscribers && !strings.Contains(string(files[pagePath]), "Fan-out to subscribers") {
-			continue // the section is published whole or not at all
-		}
 		if f[d.name].Version == "" {
 			t.Errorf("%s has no version", d.name)
 		}
