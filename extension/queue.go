@@ -10,7 +10,9 @@ import (
 type Queues interface {
 	// FetchJobs locks jobs and calls use for each. A job counts as request memory until use returns. Once use has been
 	// called, the only error is one of use. Jobs that are not acknowledged are delivered again when their locks expire.
-	// If use fails, the jobs that it has not seen go back to the queue without using an attempt.
+	// If use fails, the jobs that it has not seen go back to the queue without using an attempt. The same holds
+	// if it panics or calls runtime.Goexit, and the job that it was given is then released.
+	// Locks outlast the connection, so a frontend releases the jobs of a client that it has lost.
 	FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error
 	// Acknowledge returns an *Error or nil for each of up to 1,000 acknowledgements. Nil means durable, except for Renew.
 	// ErrConflict means that the lock is gone; after ErrUnavailable the outcome is unknown. If err is not nil, none was applied.

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -13,7 +14,7 @@ import (
 
 // Queue workers without a connection. The node that has the request keeps no state:
 //
-//	FetchJobs ──join─────▶ coordinator: one proxy member per topic
+//	FetchJobs ──join─────▶ coordinator: one proxy member per topic and frontend
 //	          ──lock─────▶ a leader that has jobs (queue_watch.go): a lease holds a broker.ShareSession
 //	          ──fetch────▶ that leader: the locked offsets, read like any others
 //	Acknowledge ─settle──▶ leader of the receipt's partition
@@ -46,7 +47,15 @@ func (s *session) worker(groupID, name string) (worker, *broker.Topic, error) {
 type joinRequest struct {
 	Group, Topic string
 	StartAtEnd   bool `json:",omitempty"` // needs meta.FeatureQueueAtEnd
+	// Frontend is the client id of the proxy member. Release 0.9.0 neither sends nor reads it.
+	Frontend string `json:",omitempty"`
 }
+
+// httpFrontend is the client id of the built-in HTTP frontend.
+const httpFrontend = "http"
+
+// frontendName is what a queue's description shows as the client of the session's workers.
+func (s *session) frontendName() string { return cmp.Or(s.clientID, "embedded") }
 
 type membership struct{ Epoch, IntervalMillis int32 }
 
@@ -65,8 +74,13 @@ func (g *Gateway) join(ctx context.Context, request joinRequest) (membership, er
 
 func (g *Gateway) serveJoin(ctx context.Context, request message[joinRequest]) (response message[membership], err error) {
 	q := request.Body
+	// Frontends do not share a member, because each change of its client id is a durable write.
+	member, client := share.ProxyMemberPrefix+q.Topic, cmp.Or(q.Frontend, httpFrontend)
+	if client != httpFrontend {
+		member += "/" + client
+	}
 	joined, err := g.Broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
-		GroupID: q.Group, MemberID: share.ProxyMemberPrefix + q.Topic, Epoch: group.JoinEpoch, Names: []string{q.Topic}, ClientID: "http",
+		GroupID: q.Group, MemberID: member, Epoch: group.JoinEpoch, Names: []string{q.Topic}, ClientID: client,
 		RinglogWorker: true, StartAtEnd: q.StartAtEnd,
 	})
 	if err != nil {

@@ -76,7 +76,7 @@ func (s *session) Acknowledge(ctx context.Context, groupID, name string, acks ..
 		if slices.Contains(results, nil) && slices.ContainsFunc(jobs, func(j settlement) bool { return j.Ack.Type == share.Renew }) {
 			ctx, cancel := context.WithTimeout(ctx, renewalJoinTimeout)
 			defer cancel()
-			_, _ = s.g.join(ctx, joinRequest{Group: groupID, Topic: name}) // locks do not depend on the membership
+			_, _ = s.g.join(ctx, joinRequest{Group: groupID, Topic: name, Frontend: s.frontendName()}) // locks do not depend on the membership
 		}
 		return nil
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -72,11 +73,11 @@ func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use fun
 		}
 		return err
 	})
+	if len(d.locked.Parts) > 0 {
+		defer d.finish(ctx)
+	}
 	for i := 0; err == nil && i < len(d.locked.Parts); i++ {
 		err = d.deliver(ctx, &d.locked.Parts[i])
-	}
-	if len(d.locked.Parts) > 0 {
-		d.settleUnseen(ctx, worker{r.Group, d.topic.ID, s.security.Principal()})
 	}
 	if err == nil && len(d.seen) == 0 {
 		return d.failed
@@ -103,7 +104,7 @@ func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *
 		}
 		if err == nil && time.Now().After(rejoin) {
 			var m membership
-			m, err = s.g.join(ctx, joinRequest{r.Group, r.Topic, r.StartAtEnd})
+			m, err = s.g.join(ctx, joinRequest{r.Group, r.Topic, r.StartAtEnd, s.frontendName()})
 			request.Epoch, rejoin = m.Epoch, time.Now().Add(time.Duration(m.IntervalMillis)*time.Millisecond)
 		}
 		if err != nil {
@@ -305,15 +306,28 @@ type delivery struct {
 	// seen has the jobs that were passed to use, and unreadable a renewal with the reason for those among them that had an error.
 	seen       map[receipt]bool
 	unreadable []settlement
+	// inHand is the job for which use has not returned, or zero.
+	inHand receipt
 }
 
-// settleUnseen gives back the jobs that the worker did not get. It also tells the leader why a job was unreadable, so
-// that the job has a reason when it dies. After a failure, the locks expire.
-func (d *delivery) settleUnseen(ctx context.Context, w worker) {
-	if jobs := append(d.locked.givenBack(d.seen), d.unreadable...); len(jobs) > 0 {
+// finish is deferred. It gives back the jobs that the worker did not get, and tells the leader why a job was unreadable,
+// so that the job has a reason when it dies. If use did not return, it releases the job in hand, and a panic then
+// continues. After a failure, the locks expire.
+func (d *delivery) finish(ctx context.Context) {
+	jobs := append(d.locked.givenBack(d.seen), d.unreadable...)
+	if d.inHand != (receipt{}) {
+		reason := "the frontend called runtime.Goexit"
+		if cause := recover(); cause != nil {
+			defer panic(cause) // the stack still has the frames of the first panic
+			reason = fmt.Sprint("the frontend panicked: ", cause)
+		}
+		release := share.Ack{First: d.inHand.Offset, Last: d.inHand.Offset, Type: share.Release, Reason: share.CutReason(reason)}
+		jobs = append(jobs, settlement{d.inHand, release})
+	}
+	if len(jobs) > 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveBackTime)
 		defer cancel()
-		d.g.settle(ctx, d.topic, w, jobs)
+		d.g.settle(ctx, d.topic, worker{d.group, d.topic.ID, d.security.Principal()}, jobs)
 	}
 }
 
@@ -343,8 +357,10 @@ func (d *delivery) deliver(ctx context.Context, part *lockedPart) error {
 				renewal := share.Ack{First: offset, Last: offset, Type: share.Renew, Reason: share.CutReason("cannot read the job: " + job.Err.Error())}
 				d.unreadable = append(d.unreadable, settlement{id, renewal})
 			}
-			d.seen[id] = true
-			if err := d.use(job); err != nil {
+			d.seen[id], d.inHand = true, id
+			err := d.use(job)
+			d.inHand = receipt{}
+			if err != nil {
 				return err
 			}
 		}

@@ -29,9 +29,11 @@ type hubTest struct {
 	loops   sync.WaitGroup
 }
 
-func withHub(t *testing.T, test func(*hubTest)) {
+func withHub(t *testing.T, test func(*hubTest)) { withHubOn(t, simulatedBroker, test) }
+
+func withHubOn(t *testing.T, start func(*testing.T) *broker.Broker, test func(*hubTest)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := New(Options{Broker: simulatedBroker(t), Memory: admission.New(32 << 20), Logger: slog.New(slog.DiscardHandler), AutoCreateTopics: true, DeleteTopics: true})
+		g := New(Options{Broker: start(t), Memory: admission.New(32 << 20), Logger: slog.New(slog.DiscardHandler), AutoCreateTopics: true, DeleteTopics: true})
 		defer g.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		h := &hubTest{T: t, g: g, log: g.Local(), ctx: ctx}
