@@ -32,6 +32,9 @@ type Error struct {
 	Record int
 	// RetryAfter is when the quota allows the next operation, with ErrThrottled.
 	RetryAfter time.Duration
+	// Topic and Partition say where a read, a wait or a subscription has met ErrOutOfRange. Topic is otherwise empty.
+	Topic     string `json:",omitempty"`
+	Partition int32  `json:",omitempty"`
 	// Resume is set with ErrOutOfRange if records before the cursor were replaced; see [Lineage]. Reading from there
 	// skips none of the new records, but may repeat old ones.
 	Resume *Cursor `json:",omitempty"`

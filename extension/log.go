@@ -26,7 +26,7 @@ type Log interface {
 	// memory until use returns. The records belong to the caller.
 	Read(ctx context.Context, request ReadRequest, use func(Page) error) error
 	// Subscribe yields the committed records of a partition from offset on, and waits for new ones. It waits
-	// out quotas, and ends after yielding any other error. It is Follow with one cursor.
+	// out quotas, and ends after yielding any other error. It is Follow with one cursor and RequireInRange.
 	Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[Record, error]
 	// Follow returns a subscription to a set or a pattern of topics. Its start is fixed when Follow returns, so a
 	// frontend can confirm it before it ranges over the records.

@@ -31,9 +31,14 @@ type Selection struct {
 	// the other partitions of Topics and Match start at Earliest, so that a resumed subscription misses no new one.
 	//
 	// If Topics or Match selects a cursor's topic too, the cursor is dropped when the topic has been deleted or
-	// created again. Otherwise Follow fails if it does not exist or does not fit its Lineage, and a loop fails with
+	// created again. Otherwise Follow fails if it does not exist or is not the topic of its Lineage, and a loop fails with
 	// ErrNotFound when the topic is deleted, or with ErrOutOfRange if it has already been created again.
+	//
+	// A cursor whose records have been trimmed or truncated does not fail Follow. A loop reports it once with
+	// ErrOutOfRange, as if the subscription had been running.
 	Cursors []Cursor
+	// RequireInRange makes Follow itself fail for such a cursor.
+	RequireInRange bool
 	// Uncommitted includes the records of open and aborted transactions.
 	Uncommitted bool
 	// Heartbeat, if positive, makes Pages yield a zero Page whenever there has been no record for that long.
@@ -44,11 +49,11 @@ type Selection struct {
 // loop ranges over it. It is not safe for concurrent use.
 //
 // A loop waits for new records and waits out quotas. It ends after yielding any other error. Another loop then
-// continues after the last record that was yielded. After ErrOutOfRange, it continues that partition at
-// [Error.Resume], or else at Earliest.
+// continues after the last record that was yielded. After ErrOutOfRange, it continues the partition that the
+// error names at [Error.Resume], or else at Earliest.
 //
 // Subscribers share their reads, but each gets its own copy of the records and may keep or change them. A loop that
-// blocks delays no other subscriber.
+// blocks delays no other subscriber. A connection can run 10,000 loops at a time, and further ones fail with ErrTooLarge.
 type Subscription interface {
 	// Records yields the records of each partition in order.
 	Records(ctx context.Context) iter.Seq2[Delivery, error]

@@ -65,6 +65,16 @@ func failRecord(index int, code extension.Code, format string, arguments ...any)
 	return &extension.Error{Code: code, Message: fmt.Sprintf("record %d: ", index) + fmt.Sprintf(format, arguments...), Record: index}
 }
 
+// inPartition names the partition in an ErrOutOfRange, and returns other errors as they are.
+func inPartition(err error, topic string, partition int32) error {
+	if err == nil || translate(err).Code != extension.ErrOutOfRange {
+		return err
+	}
+	named := *translate(err)
+	named.Topic, named.Partition = topic, partition
+	return &named
+}
+
 // translate returns nil for nil.
 func translate(err error) *extension.Error {
 	if known, ok := errors.AsType[*extension.Error](err); ok || err == nil {

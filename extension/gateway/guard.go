@@ -114,6 +114,7 @@ type guardedConn struct {
 func (c *guardedConn) contain(err *error) {
 	if cause := recover(); cause != nil {
 		c.g.panicked(c.name, cause)
+		c.session.releaseAll()
 		if c.Close(errPanicked); err != nil {
 			*err = errPanicked
 		}

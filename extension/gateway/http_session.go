@@ -65,8 +65,12 @@ func (e evictable) Close(error) { _ = e.socket.Close() }
 
 // ServeHTTP implements http.Handler.
 func (l *httpListener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var s *session
 	defer func() {
 		if cause := recover(); cause != nil {
+			if s != nil {
+				s.releaseAll()
+			}
 			if cause != http.ErrAbortHandler {
 				l.g.panicked(l.name, cause)
 			}
@@ -82,7 +86,7 @@ func (l *httpListener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, translate(security.QuotaError{Key: security.ConnectionRate, Pause: socket.throttle}).Error(), http.StatusTooManyRequests)
 		return
 	}
-	s := &session{g: l.g, security: l.guard.NewHTTPSession(r.RemoteAddr, r.TLS), conn: evictable{socket}, clientID: l.name, latest: &socket.holding, input: r.Context()}
+	s = &session{g: l.g, security: l.guard.NewHTTPSession(r.RemoteAddr, r.TLS), conn: evictable{socket}, clientID: l.name, latest: &socket.holding, input: r.Context()}
 	l.setSilent(socket, false)
 	defer func() {
 		if socket.holding.Store(nil); s.security.NeedsSASL() { // a request without a login earns no place

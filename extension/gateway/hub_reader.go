@@ -25,6 +25,8 @@ type seat struct {
 	reader *reader
 	// watch is the flight that the seat waits for, or whose result it has yet to take.
 	watch *flight
+	// outOfRange is what the leader said of the seat's cursor at Follow, until a loop has reported it.
+	outOfRange error
 	// backlog says that records are known to follow, and midChunk that the last batch ended within a chunk.
 	backlog, midChunk bool
 	loadBytes         int
@@ -94,6 +96,10 @@ func (r *reader) remove(seats ...*seat) {
 // records returns the next records of a seat that the reader has in hand, and their chunk. It does not move the seat
 // past them. If there are none, it returns nil and a watch has the seat.
 func (r *reader) records(ctx context.Context, s *seat) (*chunk, []extension.Record, error) {
+	if err := s.outOfRange; err != nil {
+		s.outOfRange = nil
+		return nil, nil, err
+	}
 	if watch := s.watch; watch != nil {
 		s.watch = nil
 		if err := s.land(watch); err != nil {

@@ -6,6 +6,7 @@ package gateway
 
 import (
 	"context"
+	"fmt"
 
 	"ringlog/broker"
 	"ringlog/extension"
@@ -40,12 +41,16 @@ func checkTopicID(topic *broker.Topic, c extension.Cursor) error {
 func errRecreated(topic *broker.Topic, partition int32) error {
 	err := fail(extension.ErrOutOfRange, "topic %s was deleted and created again, so its offsets have started over", topic.Name)
 	err.Resume = &extension.Cursor{Topic: topic.Name, Partition: partition, Offset: extension.Earliest, Lineage: extension.Lineage{TopicID: topic.ID.String()}}
-	return err
+	return inPartition(err, topic.Name, partition)
 }
 
-// errDiverged describes a part that diverges.
+// errDiverged describes a part that diverges. The leader cannot tell a truncation from a cursor that was never valid.
 func errDiverged(part *broker.FetchPart) error {
-	err := fail(extension.ErrOutOfRange, "the log of %s-%d was truncated, and records before offset %d were lost or replaced", part.Topic.Name, part.Partition, part.Offset)
+	finding := "does not match the log: either the log was truncated and records were lost or replaced, or the cursor is wrong"
+	if current := part.Topic.Partitions[part.Partition].LeaderEpoch; part.LastFetchedEpoch == current && part.DivergingEpoch == current {
+		finding = fmt.Sprintf("is past the end of the log, which is at offset %d", part.DivergingEnd)
+	}
+	err := fail(extension.ErrOutOfRange, "offset %d of %s-%d %s", part.Offset, part.Topic.Name, part.Partition, finding)
 	err.Resume = &extension.Cursor{Topic: part.Topic.Name, Partition: part.Partition, Offset: extension.Earliest, Lineage: extension.Lineage{TopicID: part.Topic.ID.String()}}
 	// If the leader lacks the reader's epoch, the logs differ from where that epoch began, which neither knows.
 	if part.DivergingEpoch == part.LastFetchedEpoch {

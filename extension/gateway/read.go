@@ -280,7 +280,7 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 			request.Wait = max(time.Until(until), 0)
 			response, err = g.fetchFrom(ctx, leader, request)
 		}
-		return err
+		return inPartition(err, topic.Name, request.Partition)
 	})
 	response.Body.Epoch = cmp.Or(response.Body.Epoch, request.Epoch)
 	if index := response.Body.SourcesIndex; err == nil && index != 0 {

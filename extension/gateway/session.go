@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,10 @@ type session struct {
 	silent atomic.Bool
 	// working counts the operations in progress other than reads, whose duration the client chooses.
 	working atomic.Int32
+	// loops counts the running subscriptions.
+	loops atomic.Int32
+	// reserved has the *admission.Holding of each Reserve that has not been released.
+	reserved sync.Map
 	// latest, if not nil, is told the last holding, so that the socket can report progress on it.
 	latest *atomic.Pointer[admission.Holding]
 	// input ends when the client has finished sending or has gone. It is nil in process.
@@ -137,8 +142,25 @@ func (s *session) Reserve(ctx context.Context, bytes int) (release func(), err e
 	holding := new(admission.Holding)
 	if err = s.admit(); err == nil && bytes > admission.SmallBytes {
 		err = s.g.run(ctx, operationTimeout, func(ctx context.Context) error { return s.hold(ctx, holding, bytes) })
+		if err == nil {
+			s.reserved.Store(holding, nil)
+		}
 	}
-	return func() { s.g.Memory.Give(holding) }, public(ctx, err)
+	return func() { s.release(holding) }, public(ctx, err)
+}
+
+// release ends a reservation, unless it has ended already.
+func (s *session) release(h *admission.Holding) {
+	if _, held := s.reserved.LoadAndDelete(h); held {
+		s.g.Memory.Give(h)
+	}
+}
+
+// releaseAll ends the reservations of a frontend that has panicked, and may therefore never release them.
+func (s *session) releaseAll() {
+	for h := range s.reserved.Range {
+		s.release(h.(*admission.Holding))
+	}
 }
 
 // hold waits for request memory. REQUIRES: h holds nothing.

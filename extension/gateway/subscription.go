@@ -18,6 +18,11 @@ import (
 	"ringlog/meta"
 )
 
+// loopsMax bounds the running subscriptions of a connection, since each takes a goroutine and its client may ask for any number.
+const loopsMax = 10_000
+
+var errTooManyLoops = fail(extension.ErrTooLarge, "cannot subscribe: the connection already runs %d subscriptions; end some, or use another connection", loopsMax)
+
 // subscription implements extension.Subscription.
 type subscription struct {
 	session   *session
@@ -38,7 +43,7 @@ type subscription struct {
 // Subscribe implements extension.Log.
 func (s *session) Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[extension.Record, error] {
 	return func(yield func(extension.Record, error) bool) {
-		sub, err := s.followPatiently(ctx, extension.Selection{Cursors: []extension.Cursor{{Topic: topic, Partition: partition, Offset: offset}}})
+		sub, err := s.followPatiently(ctx, extension.Selection{Cursors: []extension.Cursor{{Topic: topic, Partition: partition, Offset: offset}}, RequireInRange: true})
 		if err == nil {
 			next := sub.Cursors()[0] // where a caller that counts offsets would subscribe again
 			err = sub.eachRecord(ctx, func(seat *seat, r *extension.Record) bool {
@@ -134,6 +139,11 @@ func (sub *subscription) seats() (seats []*seat) {
 func (sub *subscription) loop(ctx context.Context, heartbeat time.Duration, buffer *[]extension.Record, use func(*seat, extension.Page) bool) error {
 	if sub.reader != nil {
 		return fail(extension.ErrInvalid, "another loop already ranges over the subscription")
+	}
+	running := sub.session.loops.Add(1)
+	defer sub.session.loops.Add(-1)
+	if sub.session.conn != nil && running > loopsMax {
+		return public(ctx, errTooManyLoops)
 	}
 	g := sub.session.g
 	sub.reader = g.hub.newReader()
@@ -286,5 +296,5 @@ func (sub *subscription) failed(s *seat, err error) error {
 	if failure := translate(err); failure.Code == extension.ErrOutOfRange {
 		sub.resume(s, failure.Resume)
 	}
-	return err
+	return sub.session.unmarkReported(err, sub.selection.Cursors...)
 }

@@ -102,6 +102,9 @@ func (s *session) follow(ctx context.Context, selection extension.Selection) (*s
 		if len(selection.Topics)+len(selection.Cursors) == 0 && selection.Match == nil {
 			return fail(extension.ErrInvalid, "a subscription needs Topics, Match or Cursors")
 		}
+		if s.conn != nil && s.loops.Load() >= loopsMax { // the frontend has not confirmed the subscription yet
+			return errTooManyLoops
+		}
 		if err := s.security.Spend(security.FetchRate, s.clientID, 0); err != nil {
 			return err
 		}
@@ -229,6 +232,10 @@ func (sub *subscription) fixStart(ctx context.Context) error {
 				if whole && errors.Is(err, extension.ErrNotFound) { // the loop drops it
 					return nil
 				}
+				if errors.Is(err, extension.ErrOutOfRange) && !sub.selection.RequireInRange {
+					s.outOfRange = err
+					return nil
+				}
 				return err
 			})
 		})
@@ -253,7 +260,7 @@ func (sub *subscription) askLeader(ctx context.Context, s *seat) error {
 	if err == nil {
 		s.at = position{response.Body.Offset, cmp.Or(response.Body.Epoch, request.Epoch)}
 	}
-	return err
+	return inPartition(err, s.topic, s.feed.partition)
 }
 
 // refresh applies the changes of the metadata. It returns a channel that is closed at the next one, or nil if they do

@@ -224,7 +224,9 @@ func (x *exchange) tail() error {
 			return err
 		}
 	}
-	subscription, err := x.session.Follow(x.ctx, extension.Selection{Cursors: []extension.Cursor{cursor}, Uncommitted: r.Uncommitted, Heartbeat: keepAlive})
+	subscription, err := x.session.Follow(x.ctx, extension.Selection{
+		Cursors: []extension.Cursor{cursor}, RequireInRange: true, Uncommitted: r.Uncommitted, Heartbeat: keepAlive,
+	})
 	if err != nil {
 		return err
 	}

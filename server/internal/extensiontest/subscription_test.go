@@ -27,6 +27,14 @@ func values(texts ...string) (records []extension.Record) {
 	return records
 }
 
+func TestTailOfATrimmedOffsetFailsBeforeItStreams(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	must(f.log.Append(f.ctx, "t", 0, values("lost", "kept")...))
+	must(f.log.Trim(f.ctx, "t", 0, 1))
+	f.expect(failure(416, "out_of_range"), tailRoute+"?offset=0", "")
+}
+
 func TestHTTPReadsNoticeARecreatedTopic(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
