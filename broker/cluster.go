@@ -25,6 +25,8 @@ type Cluster struct {
 	LeaseGeneration func() uint64
 	// ConfirmedImage, if set, returns an image with every change that the quorum has committed. It writes nothing.
 	ConfirmedImage func(context.Context) (*meta.Image, error)
+	// Currency is optional.
+	Currency Currency
 	// Doubted, which is optional, lists the logs that may be from another history than the quorum's, as after a restore.
 	Doubted []meta.LogID
 	// DoubtChanged, which is optional, keeps that list up to date for the next startup. It must not block.

@@ -315,7 +315,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage
 		}
 		start := f.broker.tiers.PossibleLogStart(to.Topic, to.Partition, from.Frontiers.Start)
-		if f.beyondReplica(to, from) {
+		if f.beyondReplica(to, from) || from.Bytes > 0 && !f.internal && f.broker.mayOutrunMetadata(from.Log) {
 			err = ErrNotLeader
 		}
 		if errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset > from.Frontiers.HighWatermark && from.Offset <= from.Frontiers.Next {

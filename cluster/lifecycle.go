@@ -34,6 +34,8 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	n.running.Go(n.watchSoleSeed)
 	n.running.Go(n.sendHeartbeats)
 	n.running.Go(n.sendPings)
+	n.running.Go(n.watchLag)
+	n.running.Go(n.catchUpWithVoters)
 	n.running.Go(n.control)
 	if err := n.catchUp(ctx); err != nil {
 		return err

@@ -126,6 +126,7 @@ type Node struct {
 	foundingLevel meta.FeatureLevel // set by Discover
 
 	short     shortLease
+	lag       lag
 	resumed   atomic.Uint64 // see LeaseGeneration
 	stalled   atomic.Bool   // it has reported a stalled disk since its last session lease
 	leading   leading
@@ -160,6 +161,7 @@ func New(options Options) *Node {
 		n.conflicts.reports[r.NodeID] = r
 	}
 	n.settings = make(signal, 1)
+	n.lag.wake, n.lag.changed = make(signal, 1), make(chan struct{})
 	n.leading.witness.Self = options.Self.NodeID
 	n.calls.init(n)
 	n.self.Store(&options.Self)

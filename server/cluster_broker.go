@@ -26,7 +26,7 @@ func (s *Server) withCluster(options broker.Options) broker.Options {
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, LeaseGeneration: s.cluster.LeaseGeneration, Doubted: s.metadata.doubted.list(), DoubtChanged: s.metadata.doubted.set,
 			IsForeignDeletion: s.metadata.foreign.contains, RetiredLogs: slices.Collect(maps.Values(s.found.retiredLogs)),
-			ConfirmedImage: s.cluster.ConfirmedImage,
+			ConfirmedImage: s.cluster.ConfirmedImage, Currency: s.cluster,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},

@@ -55,7 +55,7 @@ type Options struct {
 	Mirrors func(context.Context) []mirror.Status
 	// Registry is nil without a schema registry.
 	Registry *schemas.Registry
-	// Gateway makes all changes. Like Broker, it is called only once the broker has started.
+	// Gateway makes all changes. It returns nil until the broker has started.
 	Gateway func() *gateway.Gateway
 }
 
@@ -183,7 +183,7 @@ var basicPages = []*page{
 func (c *Console) Routes(web *security.Web) (routes []endpoint.Route) {
 	c.web = web
 	add := func(pattern string, handler http.Handler) {
-		routes = append(routes, endpoint.Route{Pattern: pattern, Handler: handler})
+		routes = append(routes, endpoint.Route{Pattern: pattern, Handler: c.afterCatchUp(handler)})
 	}
 	ui := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, c.rejectBrowser)) }
 	api := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, rejectJSON)) }
@@ -216,6 +216,16 @@ func (c *Console) Routes(web *security.Web) (routes []endpoint.Route) {
 	add("POST "+uiPrefix+"login", http.HandlerFunc(c.login))
 	add("POST "+uiPrefix+"logout", http.HandlerFunc(c.logout))
 	return routes
+}
+
+// afterCatchUp delays a request, and with it its login, while the broker catches up with metadata that it may have missed.
+func (c *Console) afterCatchUp(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if g := c.Gateway(); g != nil {
+			_ = g.Broker.AwaitCurrent(r.Context()) // the pages of a broker that stays behind help to find the cause
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // outcome is the result of a change.

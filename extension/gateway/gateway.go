@@ -113,6 +113,14 @@ func (g *Gateway) run(ctx context.Context, timeout time.Duration, op func(contex
 	return op(ctx)
 }
 
+// awaitCurrent must precede the checks of an operation. After a pause, they would use outdated ACLs, users and topics.
+func (g *Gateway) awaitCurrent(ctx context.Context) error {
+	if err := g.Broker.AwaitCurrent(ctx); err != nil {
+		return fail(extension.ErrUnavailable, "cannot check the request: %v; try another broker", err)
+	}
+	return nil
+}
+
 // untilDrained returns a context that also ends with Drain.
 func (g *Gateway) untilDrained(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -27,7 +27,11 @@ func (g *Gateway) Operator(caller *security.Caller) *Operator {
 // do is the entry of every operation. op must check the ACLs before it looks up anything. After a timeout the error
 // is still that of op, which has the cause and what was changed.
 func (o *Operator) do(ctx context.Context, op func(context.Context) error) error {
-	return public(context.WithoutCancel(ctx), o.g.run(ctx, operationTimeout, op))
+	err := o.g.awaitCurrent(ctx)
+	if err == nil {
+		err = o.g.run(ctx, operationTimeout, op)
+	}
+	return public(context.WithoutCancel(ctx), err)
 }
 
 // authorize decides on a change and waits for its audit entry.

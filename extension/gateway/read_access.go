@@ -1,7 +1,7 @@
 package gateway
 
 // The node that a client talks to checks its access, but the records may come from a leader with newer metadata. A node
-// that was paused or is cut off from the controller would then deliver records that were written after a revocation.
+// that fell behind during a wait, or has not noticed its lag yet, would then deliver records written after a revocation.
 // The leader therefore sends its accessVersion with the records, and the reading node waits until it has caught up.
 // It compares a digest as well as the index, so that it does not wait for changes that have nothing to do with access.
 

@@ -65,7 +65,10 @@ func (s *session) perform(ctx context.Context, api apistats.API, timeout time.Du
 		defer s.working.Add(-1)
 	}
 	began := time.Now()
-	err := s.admit()
+	err := s.g.awaitCurrent(ctx)
+	if err == nil {
+		err = s.admit()
+	}
 	if err == nil {
 		err = s.security.Spend(security.RequestPercent, s.clientID, 0)
 	}
@@ -97,7 +100,12 @@ func (s *session) admit() error {
 func (s *session) Login(ctx context.Context, c extension.Credentials) error {
 	s.callBefore() // earlier writes are those of the earlier user
 	began := time.Now()
-	err := s.g.run(ctx, operationTimeout, func(ctx context.Context) error { return s.security.Login(ctx, c.User, c.Password, c.Token) })
+	err := s.g.run(ctx, operationTimeout, func(ctx context.Context) error {
+		if err := s.g.awaitCurrent(ctx); err != nil {
+			return err
+		}
+		return s.security.Login(ctx, c.User, c.Password, c.Token)
+	})
 	if errors.Is(err, security.ErrMechanism) {
 		err = fail(extension.ErrUnauthenticated, "the listener does not use SASL and takes no credentials")
 	}

@@ -107,7 +107,7 @@ func (c *call) run() {
 		}
 	}()
 	defer c.session.contain(key, c.version)
-	if !c.decode() {
+	if !c.decode() || !c.catchUp() {
 		return
 	}
 	if c.api.answerBytes != nil {
@@ -137,6 +137,21 @@ func (c *call) run() {
 	}
 	memory.Answered(&c.holding, c.session.conn, int64(out.bytes()))
 	out.send(c.turn, c.onSent)
+}
+
+// catchUp waits for metadata that the broker may have missed, and then checks the login again. False ends the call.
+func (c *call) catchUp() bool {
+	s := c.session
+	b := s.protocol.broker
+	if b == nil || b.Current() {
+		return true
+	}
+	_ = b.AwaitCurrent(s.ctx) // a broker that stays behind must still tell its clients of the others
+	err := s.security.Admit(allowedBeforeAuthentication(c.api.key))
+	if err != nil {
+		s.conn.Close(err)
+	}
+	return err == nil
 }
 
 // errHurried ends a wait for other clients. All clients know it, and join again.

@@ -63,11 +63,23 @@ func handle[T any, M interface {
 		if err := c.decode(ctx, request); err != nil {
 			return nil, err
 		}
+		if err := c.catchUp(ctx); err != nil {
+			return nil, err
+		}
 		if err := c.authorize(request); err != nil {
 			return nil, err
 		}
 		return serve(c, ctx, request)
 	}
+}
+
+// catchUp waits for metadata that the broker may have missed, and then checks the login again.
+func (c *call) catchUp(ctx context.Context) error {
+	if c.broker.Current() {
+		return nil
+	}
+	_ = c.broker.AwaitCurrent(ctx) // a broker that stays behind must still tell its clients of the others
+	return c.security.Admit(false)
 }
 
 // call is one control request.

@@ -9,7 +9,7 @@ import (
 
 // consoleReads are the methods of the broker, and the requests of package group, that the console may use.
 var consoleReads = strings.Fields(`
-	AwaitIndex BackgroundPace Blocker CopySourcesIndex DeadJobs Defaults DescribeQueue Image JobState ListClients ListOffset ListStableOffset ListTransactions LogStart NewFetch NodeID Quorum Salvage ShareConfirmation
+	AwaitCurrent AwaitIndex BackgroundPace Blocker CopySourcesIndex DeadJobs Defaults DescribeQueue Image JobState ListClients ListOffset ListStableOffset ListTransactions LogStart NewFetch NodeID Quorum Salvage ShareConfirmation
 	StartFetchOffsets Status TierStatus Topic TopicByID Version
 	Describe DescribeConsumerGroup DescribeStreamsGroup List OffsetFetchGroup`)
 

@@ -56,4 +56,5 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	t.Run("FrontendsAgree", func(t *testing.T) { testFrontendsAgree(t, startCluster(t, binary)) })
+	t.Run("PausedNodeCatchesUp", func(t *testing.T) { testPausedNodeCatchesUp(t, startCluster(t, binary)) })
 }
