@@ -42,8 +42,10 @@ type Log interface {
 	// OffsetAt returns the offset of the first record with a timestamp at or after t, or the end of the partition.
 	OffsetAt(ctx context.Context, topic string, partition int32, t time.Time) (int64, error)
 	// Trim deletes the records before offset, which may be Latest, and returns the new start of the partition.
-	// It needs Delete on the topic.
+	// It needs Delete on the topic. It fails with ErrOutOfRange if the offset is that of replaced records; see [Lineage].
 	Trim(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error)
+	// TrimCursor is Trim for an offset with its Lineage, such as Page.Cursor.
+	TrimCursor(ctx context.Context, cursor Cursor) (start int64, err error)
 
 	// CreateTopic fails with ErrExists if the name is taken.
 	CreateTopic(ctx context.Context, name string, config TopicConfig) error
@@ -56,7 +58,10 @@ type Log interface {
 
 	// Commit stores the offsets at which a group continues. It fails with ErrConflict while the group has members.
 	// If a leader reports that an offset is past the end of its log, it fails with ErrOutOfRange and stores nothing.
+	// So it does if an offset is that of replaced records; see [Lineage].
 	Commit(ctx context.Context, group, topic string, positions ...Position) error
+	// CommitCursors is Commit for offsets with their Lineage, such as Page.Cursor. They must have the same topic.
+	CommitCursors(ctx context.Context, group string, cursors ...Cursor) error
 	// Committed returns a group's offsets for those partitions of a topic that have one.
 	Committed(ctx context.Context, group, topic string) ([]Position, error)
 }

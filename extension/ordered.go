@@ -63,8 +63,16 @@ func (s orderedSession) afterMessages(ctx context.Context) (context.Context, err
 	return ctx, err
 }
 
+// topicBinder is the broker's Session. With the context that it returns, Commit and Trim fail for a later topic of the name.
+type topicBinder interface {
+	BindTopic(ctx context.Context, name string) context.Context
+}
+
 // beforeProgress precedes a Commit or a Trim, and returns its context.
-func (s orderedSession) beforeProgress(ctx context.Context) (context.Context, error) {
+func (s orderedSession) beforeProgress(ctx context.Context, topic string) (context.Context, error) {
+	if binder, ok := s.Session.(topicBinder); ok { // the topic may be created again during the waits
+		ctx = binder.BindTopic(ctx, topic)
+	}
 	s.pipeline.storeNow()
 	if err := s.pipeline.failures.blocksProgress(ctx); err != nil {
 		return ctx, err
@@ -97,11 +105,19 @@ func (s orderedSession) DeleteTopic(ctx context.Context, name string) error {
 }
 
 func (s orderedSession) Trim(ctx context.Context, topic string, partition int32, offset int64) (int64, error) {
-	ctx, err := s.beforeProgress(ctx)
+	ctx, err := s.beforeProgress(ctx, topic)
 	if err != nil {
 		return 0, err
 	}
 	return s.Session.Trim(ctx, topic, partition, offset)
+}
+
+func (s orderedSession) TrimCursor(ctx context.Context, cursor Cursor) (int64, error) {
+	ctx, err := s.beforeProgress(ctx, cursor.Topic)
+	if err != nil {
+		return 0, err
+	}
+	return s.Session.TrimCursor(ctx, cursor)
 }
 
 func (s orderedSession) Read(ctx context.Context, request ReadRequest, use func(Page) error) error {
@@ -153,11 +169,22 @@ func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partiti
 }
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
-	ctx, err := s.beforeProgress(ctx)
+	ctx, err := s.beforeProgress(ctx, topic)
 	if err != nil {
 		return err
 	}
 	return s.Session.Commit(ctx, group, topic, positions...)
+}
+
+func (s orderedSession) CommitCursors(ctx context.Context, group string, cursors ...Cursor) error {
+	if len(cursors) == 0 {
+		return nil
+	}
+	ctx, err := s.beforeProgress(ctx, cursors[0].Topic)
+	if err != nil {
+		return err
+	}
+	return s.Session.CommitCursors(ctx, group, cursors...)
 }
 
 func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error {

@@ -79,6 +79,10 @@ type Delivery struct {
 // The zero value is checked only if the offset is the last that the session has returned for the partition, as the Next
 // of a Read or the offset after a record of Subscribe. Such a read fails once, unless the session itself has deleted
 // the topic. Pass the Lineage if an offset outlives its session, or several readers of a partition share one.
+//
+// Commit and Trim check an offset against the lineage with which the session has read it. If the session has read both
+// the replaced record and the new one, they take the offset for the old one while that may still be acknowledged.
+// CommitCursors and TrimCursor check the caller's Lineage instead, unless it is zero.
 type Lineage struct {
 	// TopicID differs for each topic that has had the name.
 	TopicID string

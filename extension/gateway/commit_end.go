@@ -12,6 +12,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/extension"
+	"ringlog/meta"
 )
 
 const (
@@ -20,21 +21,26 @@ const (
 	endLookupsAtOnce = 32
 )
 
-// checkEnds fails if a position is known to be past the end of its partition.
-func (g *Gateway) checkEnds(ctx context.Context, topic *broker.Topic, positions []extension.Position) error {
+// checkEnds fails if a claim is known to be past the end of its partition, or to follow a record that was truncated.
+func (g *Gateway) checkEnds(ctx context.Context, topic *broker.Topic, claims []claim) error {
 	ctx, cancel := context.WithTimeout(ctx, endLookupTimeout)
 	defer cancel()
 	var lookups sync.WaitGroup
-	slots, rejections := make(chan struct{}, endLookupsAtOnce), make([]error, len(positions))
-	for i, p := range positions {
-		if local, _ := topic.LocalFrontiers(p.Partition); p.Offset <= local.HighWatermark {
+	slots, rejections := make(chan struct{}, endLookupsAtOnce), make([]error, len(claims))
+	for i, p := range claims {
+		// Only a later leader can have truncated a record, and a partition without one has nobody to ask.
+		state := &topic.Partitions[p.Partition]
+		mayDiverge := p.Lineage.Epoch > 0 && p.Lineage.Epoch-1 != state.LeaderEpoch && state.Leader != meta.NoLeader
+		if local, _ := topic.LocalFrontiers(p.Partition); p.Offset <= local.HighWatermark && !mayDiverge {
 			continue
 		}
 		slots <- struct{}{}
 		lookups.Go(func() {
 			defer func() { <-slots }()
-			result, err := g.askLeader(ctx, g.calls.list, topic, p.Partition, broker.TimestampLatest)
-			if err == nil && result.HighWatermark != nil && p.Offset > result.logEnd() {
+			result, err := g.askLeader(ctx, g.calls.list, topic, offsetRequest{Partition: p.Partition, At: broker.TimestampLatest, Offset: p.Offset, Epoch: p.Lineage.Epoch})
+			if err != nil && translate(err).Resume != nil {
+				rejections[i] = err
+			} else if err == nil && result.HighWatermark != nil && p.Offset > result.logEnd() {
 				rejections[i] = fail(extension.ErrOutOfRange, "cannot commit offset %d of partition %d, because the log ends at %d; nothing was committed", p.Offset, p.Partition, result.logEnd())
 			}
 		})

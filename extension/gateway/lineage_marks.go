@@ -31,6 +31,8 @@ type mark struct {
 type marks struct {
 	mu   sync.Mutex
 	last map[markKey]mark
+	// histories is explained in read_history.go.
+	histories map[markKey]history
 }
 
 // marks are shared in process, where a loop may get a new session for each call.
@@ -53,13 +55,18 @@ func (s *session) mark(c extension.Cursor) {
 	if m.last == nil {
 		m.last = map[markKey]mark{}
 	}
-	if _, exists := m.last[key]; !exists && len(m.last) >= marksMax {
-		for other := range m.last { // a random one, so that a reader of more partitions in turn keeps most marks
-			delete(m.last, other)
+	makeRoom(m.last, key)
+	m.last[key] = mark{c.Offset, c.Lineage, s}
+}
+
+// makeRoom ensures that setting key leaves at most marksMax entries.
+func makeRoom[V any](entries map[markKey]V, key markKey) {
+	if _, exists := entries[key]; !exists && len(entries) >= marksMax {
+		for other := range entries { // a random one, so that a reader of more partitions in turn keeps most marks
+			delete(entries, other)
 			break
 		}
 	}
-	m.last[key] = mark{c.Offset, c.Lineage, s}
 }
 
 // withLineage returns a copy of cursors in which those at a mark have a lineage.
@@ -91,13 +98,24 @@ func (s *session) unmarkReported(err error, cursors ...extension.Cursor) error {
 			delete(m.last, key)
 		}
 	}
+	for _, read := range m.histories[key] {
+		if slices.ContainsFunc(cursors, func(c extension.Cursor) bool { return c.Partition == key.partition && c.Lineage == read.lineage }) {
+			read.reported = true
+		}
+	}
 	return err
 }
 
 // unmarkTopic drops the session's marks in a topic that it has deleted, since it knows that the offsets start over.
+// It keeps the history of subscriptions, whose goroutines may not know.
 func (s *session) unmarkTopic(topic string) {
 	m := s.marks()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.last, func(key markKey, last mark) bool { return key.topic == topic && last.setBy == s })
+	for key, spans := range m.histories {
+		if key.topic == topic {
+			m.histories[key] = slices.DeleteFunc(spans, func(read *span) bool { return read.readBy == s && !read.followed })
+		}
+	}
 }

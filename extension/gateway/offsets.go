@@ -27,25 +27,46 @@ type groupOffsets struct {
 
 // Commit implements extension.Log.
 func (s *session) Commit(ctx context.Context, groupID, name string, positions ...extension.Position) error {
+	cursors := make([]extension.Cursor, len(positions))
+	for i, p := range positions {
+		cursors[i] = extension.Cursor{Topic: name, Partition: p.Partition, Offset: p.Offset}
+	}
+	return s.commit(ctx, groupID, name, cursors)
+}
+
+// CommitCursors implements extension.Log.
+func (s *session) CommitCursors(ctx context.Context, groupID string, cursors ...extension.Cursor) error {
+	if len(cursors) == 0 {
+		return nil
+	}
+	return s.commit(ctx, groupID, cursors[0].Topic, cursors)
+}
+
+func (s *session) commit(ctx context.Context, groupID, name string, cursors []extension.Cursor) error {
 	return s.do(ctx, apistats.OffsetCommit, operationTimeout, func(ctx context.Context) error {
 		topic, err := s.groupTopic(meta.OpRead, groupID, name)
-		if err != nil || len(positions) == 0 {
+		if err != nil || len(cursors) == 0 {
 			return err
 		}
 		seen := map[int32]bool{}
-		for _, p := range positions {
-			if err := checkPartition(topic, p.Partition); err != nil {
+		var positions []extension.Position
+		for _, c := range cursors {
+			if c.Topic != name {
+				return fail(extension.ErrInvalid, "the cursors of a commit must have one topic, not %s and %.249q", name, c.Topic)
+			}
+			if c.Offset < 0 || seen[c.Partition] {
+				return fail(extension.ErrInvalid, "partition %d needs exactly one offset, which must not be negative", c.Partition)
+			}
+			seen[c.Partition] = true
+			positions = append(positions, extension.Position{Partition: c.Partition, Offset: c.Offset})
+		}
+		err = s.progress(ctx, topic, groupID, cursors, func(claims []claim) error {
+			if err := s.g.checkEnds(ctx, topic, claims); err != nil {
 				return err
 			}
-			if p.Offset < 0 || seen[p.Partition] {
-				return fail(extension.ErrInvalid, "partition %d needs exactly one offset, which must not be negative", p.Partition)
-			}
-			seen[p.Partition] = true
-		}
-		if err := s.g.checkEnds(ctx, topic, positions); err != nil {
+			_, err := s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{Group: groupID, Topic: topic.ID, Positions: positions})
 			return err
-		}
-		_, err = s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{Group: groupID, Topic: topic.ID, Positions: positions})
+		})
 		if err != nil && errors.Is(translate(err), extension.ErrConflict) {
 			return fail(extension.ErrConflict, "cannot commit for group %.256q, which has active members or is of another type: %s", groupID, translate(err).Message)
 		}

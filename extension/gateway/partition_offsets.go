@@ -18,6 +18,9 @@ type offsetRequest struct {
 	Partition int32
 	// At is the offset to trim to, or the timestamp to look up, which may be broker.TimestampEarliest.
 	At int64
+	// Offset and its extension.Lineage.Epoch are checked against the log first. Releases up to 0.9.0 ignore them.
+	Offset int64 `json:",omitempty"`
+	Epoch  int32 `json:",omitempty"`
 }
 
 type offsetResult struct {
@@ -50,7 +53,7 @@ func (s *session) Offsets(ctx context.Context, name string, partition int32) (st
 }
 
 func (s *session) bounds(ctx context.Context, name string, partition int32) (offsetResult, error) {
-	return s.atLeader(ctx, apistats.ListOffsets, meta.OpDescribe, s.g.calls.list, name, partition, broker.TimestampEarliest)
+	return s.list(ctx, name, partition, broker.TimestampEarliest)
 }
 
 // overdue fails if the partition's oldest open transaction has outlasted its timeout.
@@ -66,40 +69,57 @@ func (r offsetResult) overdue(wait *logend.Wait) error {
 
 // OffsetAt implements extension.Log.
 func (s *session) OffsetAt(ctx context.Context, name string, partition int32, t time.Time) (int64, error) {
-	result, err := s.atLeader(ctx, apistats.ListOffsets, meta.OpDescribe, s.g.calls.list, name, partition, max(t.UnixMilli(), 0))
+	result, err := s.list(ctx, name, partition, max(t.UnixMilli(), 0))
 	return result.Offset, err
 }
 
 // Trim implements extension.Log.
 func (s *session) Trim(ctx context.Context, name string, partition int32, offset int64) (start int64, err error) {
-	result, err := s.atLeader(ctx, apistats.DeleteRecords, meta.OpDelete, s.g.calls.trim, name, partition, offset)
-	return result.Offset, err
+	return s.TrimCursor(ctx, extension.Cursor{Topic: name, Partition: partition, Offset: offset})
 }
 
-// atLeader runs call on the leader of a partition, if the client may use the topic for op.
-func (s *session) atLeader(ctx context.Context, api apistats.API, op meta.Operation, call operation[offsetRequest, offsetResult], name string, partition int32, at int64) (offsetResult, error) {
+// TrimCursor implements extension.Log.
+func (s *session) TrimCursor(ctx context.Context, c extension.Cursor) (start int64, err error) {
+	err = s.do(ctx, apistats.DeleteRecords, operationTimeout, func(ctx context.Context) error {
+		topic, err := s.topic(meta.OpDelete, c.Topic)
+		if err != nil {
+			return err
+		}
+		return s.progress(ctx, topic, trimGroup, []extension.Cursor{c}, func(claims []claim) error {
+			request := offsetRequest{Partition: c.Partition, At: c.Offset, Offset: c.Offset, Epoch: claims[0].Lineage.Epoch}
+			result, err := s.g.askLeader(ctx, s.g.calls.trim, topic, request)
+			start = result.Offset
+			return err
+		})
+	})
+	return start, err
+}
+
+// list looks up a timestamp on the leader of a partition.
+func (s *session) list(ctx context.Context, name string, partition int32, at int64) (offsetResult, error) {
 	var result offsetResult
-	err := s.do(ctx, api, operationTimeout, func(ctx context.Context) error {
-		topic, err := s.topic(op, name)
+	err := s.do(ctx, apistats.ListOffsets, operationTimeout, func(ctx context.Context) error {
+		topic, err := s.topic(meta.OpDescribe, name)
 		if err != nil {
 			return err
 		}
 		if err := checkPartition(topic, partition); err != nil {
 			return err
 		}
-		result, err = s.g.askLeader(ctx, call, topic, partition, at)
+		result, err = s.g.askLeader(ctx, s.g.calls.list, topic, offsetRequest{Partition: partition, At: at})
 		return err
 	})
 	return result, err
 }
 
 // askLeader follows changes of the leader until ctx ends.
-func (g *Gateway) askLeader(ctx context.Context, call operation[offsetRequest, offsetResult], topic *broker.Topic, partition int32, at int64) (offsetResult, error) {
+func (g *Gateway) askLeader(ctx context.Context, call operation[offsetRequest, offsetResult], topic *broker.Topic, request offsetRequest) (offsetResult, error) {
+	request.Topic = topic.ID
 	var response message[offsetResult]
 	err := g.retry(ctx, func() error {
-		leader, err := g.leaderOf(topic, partition)
+		leader, err := g.leaderOf(topic, request.Partition)
 		if err == nil {
-			response, err = call.call(ctx, leader, message[offsetRequest]{Body: offsetRequest{topic.ID, partition, at}})
+			response, err = call.call(ctx, leader, message[offsetRequest]{Body: request})
 		}
 		return err
 	})
@@ -113,6 +133,9 @@ func (g *Gateway) serveList(ctx context.Context, request message[offsetRequest])
 		return response, err
 	}
 	ctx = g.Broker.ShareConfirmation(ctx)
+	if err := g.checkEpoch(ctx, topic, q); err != nil {
+		return response, err
+	}
 	watermark, err := g.Broker.ListOffset(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampLatest)
 	if err != nil {
 		return response, err
@@ -137,6 +160,9 @@ func (g *Gateway) serveTrim(ctx context.Context, request message[offsetRequest])
 	q := &request.Body
 	topic, err := g.Broker.TopicByID(q.Topic)
 	if err != nil {
+		return response, err
+	}
+	if err := g.checkEpoch(ctx, topic, q); err != nil {
 		return response, err
 	}
 	if q.At == extension.Latest { // the high watermark would cut into an open transaction

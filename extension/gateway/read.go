@@ -80,6 +80,7 @@ func (s *session) readWith(ctx context.Context, request extension.ReadRequest, l
 	request.Lineage = at.Lineage
 	err := s.readOnePage(ctx, request, loan, func(page extension.Page) error {
 		s.mark(page.Cursor())
+		s.noteRead(page, false)
 		return use(page)
 	})
 	return s.unmarkReported(err, at)

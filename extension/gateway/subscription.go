@@ -206,6 +206,7 @@ func (sub *subscription) loop(ctx context.Context, heartbeat time.Duration, buff
 			s = nil
 			continue
 		}
+		sub.session.noteRead(page, true)
 		sub.budget.handOver()
 		if !use(s, page) {
 			return nil

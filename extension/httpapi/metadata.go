@@ -147,8 +147,9 @@ func (x *exchange) committed() error {
 func (x *exchange) commit() error {
 	request, err := decodeBody[struct {
 		Offsets []struct {
-			Partition *int32 `json:"partition"`
-			Offset    *int64 `json:"offset"`
+			Partition *int32  `json:"partition"`
+			Offset    *int64  `json:"offset"`
+			Lineage   *string `json:"lineage"`
 		} `json:"offsets"`
 	}](x)
 	if err != nil {
@@ -158,13 +159,21 @@ func (x *exchange) commit() error {
 		return invalid("the body has no offsets")
 	}
 	var positions []extension.Position
+	var cursors []extension.Cursor
 	for i, p := range request.Offsets {
 		if p.Partition == nil || p.Offset == nil {
 			return invalid("entry %d of offsets needs a partition and an offset", i)
 		}
+		cursor := extension.Cursor{Topic: x.r.PathValue("topic"), Partition: *p.Partition, Offset: *p.Offset}
+		if p.Lineage != nil && *p.Lineage != noLineage {
+			if cursor.Lineage, err = parseLineage(*p.Lineage); err != nil {
+				return err
+			}
+		}
+		cursors = append(cursors, cursor)
 		positions = append(positions, extension.Position{Partition: *p.Partition, Offset: *p.Offset})
 	}
-	if err := x.session.Commit(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"), positions...); err != nil {
+	if err := x.session.CommitCursors(x.ctx, x.r.PathValue("group"), cursors...); err != nil {
 		return err
 	}
 	return x.respondOffsets(positions)

@@ -119,9 +119,9 @@ paths:
     post:
       operationId: commitOffsets
       summary: Commit the offsets at which a group without active members continues
-      description: An offset past the end of its partition gives status 416, and nothing is committed.
+      description: An offset past the end of its partition, or with the lineage of replaced records, gives status 416, and nothing is committed.
       parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
-      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Commit"}}}}
       responses:
         "200": {description: The offsets are durable, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
         default: {$ref: "#/components/responses/Error"}
@@ -286,6 +286,19 @@ components:
       type: object
       required: [partition, offset]
       properties: {partition: {type: integer}, offset: {type: integer, format: int64}}
+    Commit:
+      type: object
+      required: [offsets]
+      properties:
+        offsets:
+          type: array
+          items:
+            type: object
+            required: [partition, offset]
+            properties:
+              partition: {type: integer}
+              offset: {type: integer, format: int64}
+              lineage: {type: string, description: "The header Ringlog-Lineage of the response that gave the offset, or none"}
     Offsets:
       type: object
       required: [offsets]

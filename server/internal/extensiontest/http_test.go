@@ -67,6 +67,12 @@ func TestHTTPRecordsAndMetadata(t *testing.T) {
 	f.expect(stored(5), "POST"+offsets, `{"offsets":[{"partition":0,"offset":5}]}`)
 	f.expect(stored(3), "POST"+offsets, `{"offsets":[{"partition":0,"offset":3}]}`)
 	f.expect(failure(416, "out_of_range"), "POST"+offsets, `{"offsets":[{"partition":0,"offset":6}]}`)
+	withLineage := func(offset int, lineage string) string {
+		return fmt.Sprintf(`{"offsets":[{"partition":0,"offset":%d,"lineage":%q}]}`, offset, lineage)
+	}
+	f.expect(stored(3), "POST"+offsets, withLineage(3, f.expect("200", consume+"?offset=0", "").Get("Ringlog-Lineage")))
+	f.expect(failure(416, "out_of_range"), "POST"+offsets, withLineage(4, "earlier.1"))
+	f.expect(failure(400, "invalid"), "POST"+offsets, withLineage(4, "earlier"))
 	f.expect(stored(3), "GET"+offsets, "")
 	member := f.kafka(kgo.ConsumerGroup("a/b"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 	if next := member.PollRecords(f.ctx, 1).Records()[0]; next.Offset != 3 {

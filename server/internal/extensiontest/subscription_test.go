@@ -183,7 +183,10 @@ func TestReadersNoticeAnUncleanElectionButNoCleanOne(t *testing.T) {
 	cluster.Restart(stale)
 	await(ctx, func() bool { return int(must(log.Partitions(ctx, "t"))[0].Leader) == stale })
 	put("new", "newer", "newest")
-	errs := map[string]error{"Read without a lineage": readOn(cursor.Offset)}
+	errs := map[string]error{"Commit": log.Commit(ctx, "g", "t", extension.Position{Offset: cursor.Offset})}
+	_, errs["Trim"] = log.Trim(ctx, "t", 0, cursor.Offset)
+	errs["CommitCursors"] = log.CommitCursors(ctx, "g", cursor)
+	errs["Read without a lineage"] = readOn(cursor.Offset)
 	errs["Read"] = log.Read(ctx, extension.ReadRequest{Topic: "t", Offset: cursor.Offset, Lineage: cursor.Lineage}, func(extension.Page) error { return nil })
 	_, errs["Await"] = log.Await(ctx, patience, cursor)
 	_, errs["a subscription"] = first(ctx, sub)
@@ -305,8 +308,12 @@ func TestReaderWithoutALineagePassesElectionsAndTrims(t *testing.T) {
 	putAndRead()
 	cluster.Stop(leader)
 	must(log.Append(ctx, "t", 0, values("x")...))
+	check(log.Commit(ctx, "g", "t", extension.Position{Offset: next}))
 	must(log.Trim(ctx, "t", 0, next)) // no record of the reader's epoch is left
+	trimmed := next
 	putAndRead()
+	must(log.Trim(ctx, "t", 0, next))
+	check(log.Commit(ctx, "late", "t", extension.Position{Offset: trimmed}))
 }
 
 func TestPatternStartsWhileAPartitionIsOffline(t *testing.T) {
