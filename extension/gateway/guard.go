@@ -43,6 +43,8 @@ type guardedSession struct {
 	conn        *guardedConn
 	inner       frontend.Session // nil if NewSession panicked
 	prefixBytes int
+	// awaitingBytes is the length of a frame that waits for a login, so that inner is not asked for it twice.
+	awaitingBytes int
 }
 
 func (s *guardedSession) FrameBytes(prefix []byte) (int, error) {
@@ -55,13 +57,16 @@ func (s *guardedSession) FrameBytes(prefix []byte) (int, error) {
 
 func (s *guardedSession) Split(data []byte) (n int, err error) {
 	defer s.conn.contain(&err)
-	if splitter, ok := s.inner.(frontend.Splitter); ok {
+	if s.awaitingBytes > 0 {
+		n, s.awaitingBytes = s.awaitingBytes, 0
+	} else if splitter, ok := s.inner.(frontend.Splitter); ok {
 		n, err = splitter.Split(data)
 	} else if len(data) >= s.prefixBytes {
 		n, err = s.FrameBytes(data[:s.prefixBytes:s.prefixBytes])
 	}
 	if err == nil && (n > security.FrameBytesMax || n == 0 && len(data) > security.FrameBytesMax) && s.conn.session.security.NeedsSASL() {
-		err = fmt.Errorf("%w of %d bytes before authentication", frontend.ErrFrameTooLarge, security.FrameBytesMax)
+		s.awaitingBytes = n // an earlier request may be a login
+		err = fmt.Errorf("%w of %d bytes before authentication: %w", frontend.ErrFrameTooLarge, security.FrameBytesMax, frontend.ErrAwaitReply)
 	}
 	return n, err
 }

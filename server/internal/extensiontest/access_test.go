@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -188,6 +189,29 @@ func TestClientCertificateIsThePrincipal(t *testing.T) {
 		must(io.WriteString(conn, "\n"))
 		if line := must(bufio.NewReader(conn).ReadString('\n')); line != "["+visible+"] <nil>\n" {
 			t.Errorf("%s: %q", user, line)
+		}
+	}
+}
+
+func TestLargeFrameWaitsForAPipelinedLogin(t *testing.T) {
+	t.Parallel()
+	f := start(t, withSASL, lines(func(ctx context.Context, c *extension.Client, line string, out *bufio.Writer) {
+		if given, ok := strings.CutPrefix(line, "login "); ok {
+			fmt.Fprintln(out, c.Login(ctx, extension.Credentials{User: "admin", Password: given}) == nil)
+		} else {
+			fmt.Fprintln(out, len(line))
+		}
+	}))
+	for _, size := range []int{70_000, 1 << 20} {
+		for given, want := range map[string]string{password: fmt.Sprintf("1\ntrue\n%d\n", size), "wrong": "1\nfalse\n"} {
+			conn := f.dial("HELD")
+			_, _ = io.WriteString(conn, "x\nlogin "+given+"\n"+strings.Repeat("x", size)+"\n") // fails if the broker has hung up
+			_ = conn.(*net.TCPConn).CloseWrite()
+			got, _ := io.ReadAll(conn)
+			wasReset := given != password && strings.HasPrefix(want, string(got)) // that can discard responses
+			if string(got) != want && !wasReset {
+				t.Errorf("%d bytes after the password %q: got %q, want %q", size, given, got, want)
+			}
 		}
 	}
 }
