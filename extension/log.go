@@ -117,7 +117,7 @@ type ReadRequest struct {
 	Offset int64
 	// Wait is how long to wait if there are no records yet. Without it, an empty page means the end of the partition,
 	// so a read that stands at an open transaction waits for it as Offsets does, unless Offset is Latest.
-	// NoWait turns that off too.
+	// NoWait turns that off too. If the partition has no leader, the read fails with ErrUnavailable up to 30 seconds later.
 	Wait time.Duration
 	// BytesMax bounds the page, which can always hold one record. The default and maximum is 1 MiB.
 	BytesMax int

@@ -12,7 +12,7 @@ type TypeError struct {
 
 // Error names the group and the reason.
 func (e *TypeError) Error() string {
-	return fmt.Sprintf("%v: %q %s", ErrGroupNotFound, e.GroupID, e.Reason)
+	return fmt.Sprintf("group: %q %s", e.GroupID, e.Reason)
 }
 
 // Unwrap returns ErrGroupNotFound.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -352,7 +353,7 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 		return response, errDiverged(part)
 	}
 	if errors.Is(part.Err, broker.ErrOffsetOutOfRange) {
-		return response, fail(extension.ErrOutOfRange, "offset %d of %s-%d has been deleted or does not exist yet", result.Offset, topic.Name, q.Partition)
+		return response, g.errOutOfRange(ctx, part)
 	}
 	if part.Err != nil {
 		return response, part.Err
@@ -376,6 +377,22 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 		result.Access = g.accessVersion(g.Broker.Image())
 	}
 	return response, nil
+}
+
+// errOutOfRange says on which side of the log a part's offset lies, and which offsets are valid.
+func (g *Gateway) errOutOfRange(ctx context.Context, part *broker.FetchPart) error {
+	start, startErr := g.Broker.ListOffset(ctx, part.Topic, part.Partition, broker.LeaderEpochAny, broker.TimestampEarliest)
+	end, endErr := g.Broker.ListOffset(ctx, part.Topic, part.Partition, broker.LeaderEpochAny, broker.TimestampLatest)
+	finding := "is not in the log"
+	if startErr == nil && endErr == nil {
+		if part.Offset < start.Offset {
+			finding = "has been deleted"
+		} else if part.Offset > end.Offset {
+			finding = "does not exist yet"
+		}
+		finding += fmt.Sprintf("; a read can start at offsets %d to %d", start.Offset, end.Offset)
+	}
+	return fail(extension.ErrOutOfRange, "offset %d of %s-%d %s", part.Offset, part.Topic.Name, part.Partition, finding)
 }
 
 func (g *Gateway) resolveOffset(ctx context.Context, topic *broker.Topic, q *fetchRequest) (int64, error) {

@@ -124,3 +124,19 @@ func TestPagesWaitForADecompressor(t *testing.T) {
 	mustSucceed(t, <-done)
 	mustSucceed(t, <-done)
 }
+
+func TestOutOfRangeNamesTheSideAndTheValidOffsets(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		h.put("t", 0, "a", "b", "c")
+		_, err := h.log.Trim(h.ctx, "t", 0, 2)
+		mustSucceed(t, err)
+		for offset, want := range map[int64]string{
+			1: "out_of_range: offset 1 of t-0 has been deleted; a read can start at offsets 2 to 3",
+			4: "out_of_range: offset 4 of t-0 does not exist yet; a read can start at offsets 2 to 3",
+		} {
+			if _, err := h.readNext(h.log, offset); err == nil || err.Error() != want {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		}
+	})
+}

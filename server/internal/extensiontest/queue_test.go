@@ -110,6 +110,9 @@ func TestHTTPQueueOutcomes(t *testing.T) {
 	}
 	check(f.log.Commit(f.ctx, "consumers", "jobs", extension.Position{}))
 	f.expect(failure(409, "conflict"), "POST /v1/queues/consumers/topics/jobs/fetch", "")
+	if response, _ := f.call("POST /v1/queues/consumers/topics/jobs/fetch", ""); !strings.Contains(response, "is not a share group") || strings.Contains(response, "no group") {
+		t.Errorf("a consumer group as a queue: %s", response)
+	}
 }
 
 func TestHTTPWorkerStartsAQueueAtTheBeginning(t *testing.T) {
