@@ -141,7 +141,7 @@ func (x *exchange) committed() error {
 	if err != nil {
 		return err
 	}
-	return x.respondOffsets(positions)
+	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
 }
 
 func (x *exchange) commit() error {
@@ -176,5 +176,5 @@ func (x *exchange) commit() error {
 	if err := x.session.CommitCursors(x.ctx, x.r.PathValue("group"), cursors...); err != nil {
 		return err
 	}
-	return x.respondOffsets(positions)
+	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
 }

@@ -44,6 +44,10 @@ type position struct {
 	Offset    int64 `json:"offset"`
 }
 
+type offsetsBody struct {
+	Offsets []position `json:"offsets"`
+}
+
 func positionsOf(positions []extension.Position) []position {
 	converted := make([]position, len(positions))
 	for i, p := range positions {
@@ -93,7 +97,7 @@ func (x *exchange) produce() error {
 	return x.respondOffsets(x.stored)
 }
 
-// respondOffsets sends {"offsets":[...]}. With small records, encoding/json would take a tenth of a produce request's time.
+// respondOffsets sends an offsetsBody. With small records, encoding/json would take a tenth of a produce request's time.
 func (x *exchange) respondOffsets(positions []extension.Position) error {
 	x.w.Header().Set("Content-Type", jsonType+withCharset)
 	e := encoder{write: x.write}
