@@ -2,6 +2,7 @@ package server
 
 import (
 	"runtime"
+	"strconv"
 
 	"ringlog/engine"
 )
@@ -30,9 +31,16 @@ func (c *Config) allJournalBytes() int64 {
 // availableCores respects CPU affinity and cgroup quotas. It is read before raiseProcs changes GOMAXPROCS.
 var availableCores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
+// linkedShards replaces the default number of shards. Only the linker sets it, for the binary that tests launch, so
+// that a small machine tests the default of a large one.
+var linkedShards string
+
 // defaultShards is one shard per four cores, as far as the memory holds their tails
 // and any configured journal size.
 func (b budget) defaultShards(cores int, journalBytes int64) int {
+	if shards, err := strconv.Atoi(linkedShards); err == nil {
+		return shards
+	}
 	byMemory := b.TailBytes / max(shardTailBytesMin, 2*journalBytes)
 	return max(1, min((cores+coresPerShard-1)/coresPerShard, int(byMemory), engine.ShardsMax))
 }

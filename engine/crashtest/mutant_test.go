@@ -27,7 +27,7 @@ var beyond = map[rule.Rule]string{
 	rule.IgnoreLimit:           "a limit is 64 MiB ahead in a reused segment, more than these scripts write",
 }
 
-const withCompaction = "these scripts know each batch by its bytes, so nothing is compacted: TestBrokenRulesOfCompactionAreNoticed"
+const withCompaction = "these scripts know each batch by its bytes, so nothing is compacted: TestPlantedCompactionFaultsAreNoticed"
 
 // plansFor returns the plans that notice a broken rule soonest; of a rule that is kept
 // in two places, one for each.
@@ -97,8 +97,8 @@ const tooLong = "takes a minute, and an exploration is one goroutine: make plant
 // An explorer that never fails proves nothing. Each rule of the engine is broken
 // in turn, and the explorer has to notice; with the rule kept, the same seed
 // passes.
-func TestEveryBrokenRuleIsNoticed(t *testing.T) {
-	testenv.SoakOnly(t) // TestAnObserverNoticesWithoutACrash breaks rules in the quick tier
+func TestPlantedBrokenRulesAreNoticed(t *testing.T) {
+	testenv.SoakOnly(t) // TestPlantedFaultsAreObservedWithoutACrash breaks rules in the quick tier
 	if raceEnabled || testing.Short() {
 		t.Skip(tooLong)
 	}
@@ -125,7 +125,7 @@ func TestEveryBrokenRuleIsNoticed(t *testing.T) {
 }
 
 // A test that never fails proves nothing.
-func TestBrokenRulesOfCompactionAreNoticed(t *testing.T) {
+func TestPlantedCompactionFaultsAreNoticed(t *testing.T) {
 	if raceEnabled || testing.Short() {
 		t.Skip(tooLong)
 	}
@@ -145,7 +145,7 @@ func TestBrokenRulesOfCompactionAreNoticed(t *testing.T) {
 	}
 }
 
-func TestBrokenStagingRulesAreNoticed(t *testing.T) {
+func TestPlantedStagingFaultsAreNoticed(t *testing.T) {
 	testenv.SoakOnly(t)
 	for _, broken := range []rule.Rule{rule.IgnoreStaged, rule.CountStagedGap} {
 		plansFor(broken)[0].mustNotice(t, broken)

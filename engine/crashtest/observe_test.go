@@ -17,7 +17,7 @@ var quietPlan = plan{"quiet", func(seed uint64) Config {
 // Rules 1, 2, 6 and 9: an observer that sees only operations and frontiers
 // notices a frontier that runs ahead of the disk, without a crash that would have
 // had to come at the right moment.
-func TestAnObserverNoticesWithoutACrash(t *testing.T) {
+func TestPlantedFaultsAreObservedWithoutACrash(t *testing.T) {
 	if raceEnabled || testing.Short() {
 		t.Skip(tooLong)
 	}

@@ -23,7 +23,7 @@ import (
 	"ringlog/test/kit/testenv"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) { ringlogtest.SmokeMain(m) }
 
 var hello = &wire.Hello{Magic: wire.Magic, VersionMin: 1, VersionMax: 9, ClientID: "app"}
 

@@ -10,7 +10,7 @@ import (
 	"ringlog/test/kit/ringlogtest"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) { ringlogtest.SmokeMain(m) }
 
 // row is one row of README.md.
 type row struct {

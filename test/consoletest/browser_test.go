@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
 
@@ -41,6 +42,7 @@ type object = map[string]any
 
 // startBrowser first passes the directory of the new profile, which is also the browser's home, to each of prepare.
 func startBrowser(t testing.TB, prepare ...func(profile string)) *browser {
+	ringlogtest.ProcessTest(t) // before Chromium starts in vain
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Skip(noChromium)

@@ -113,6 +113,7 @@ func releasedBinary(t *testing.T, commit string) string {
 	if commit != previous && commit != *record {
 		testenv.SoakOnly(t)
 	}
+	ringlogtest.ProcessTest(t)
 	building.Lock()
 	defer building.Unlock()
 	cache, err := os.UserCacheDir()

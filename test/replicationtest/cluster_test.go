@@ -21,7 +21,7 @@ import (
 	"ringlog/test/kit/ringlogtest"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) { ringlogtest.SmokeMain(m) }
 
 const (
 	topic      = "orders"

@@ -1,8 +1,10 @@
-// Command testreport runs `go test` with its usual output and exit status, and collects the skipped and failed tests.
+// Command testreport runs the steps of the Makefile's test targets with their usual output and exit status, and collects
+// their times and their skipped and failed tests in a file.
 //
-//	testreport FILE go test ARGUMENTS...   runs the tests and appends those to FILE
-//	testreport FILE COMMAND...             runs another command, such as a linter, and appends its failure to FILE
-//	testreport FILE                        prints the skipped tests by reason, then the failures
+//	testreport FILE STEP go test ARGUMENTS...   runs the tests and appends to FILE
+//	testreport FILE STEP COMMAND...             runs another command, such as a linter, and appends to FILE
+//	testreport FILE                             prints the skipped tests by reason, the time of each step, and the failures
+//	testreport -process-tests FILE              prints the arguments of `go test` that select the process tests that -short skipped
 package main
 
 import (
@@ -12,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"time"
 )
 
 func main() {
@@ -19,12 +22,12 @@ func main() {
 	switch arguments := os.Args[1:]; {
 	case len(arguments) == 1:
 		err = printSummary(arguments[0])
-	case len(arguments) > 1 && slices.Contains(arguments[1:], "test"):
-		err = runTests(arguments[0], arguments[1:])
-	case len(arguments) > 1:
-		err = runCommand(arguments[0], arguments[1:])
+	case len(arguments) == 2 && arguments[0] == "-process-tests":
+		err = printProcessTests(arguments[1])
+	case len(arguments) > 2:
+		err = runStep(arguments[0], arguments[1], arguments[2:])
 	default:
-		err = errors.New("usage: testreport FILE [COMMAND...]")
+		err = errors.New("usage: testreport FILE [STEP COMMAND...], or testreport -process-tests FILE")
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() > 0 {
 		os.Exit(exit.ExitCode())
@@ -42,6 +45,38 @@ func printSummary(path string) error {
 	}
 	_, err = fmt.Print(summarize(string(skips)))
 	return err
+}
+
+func printProcessTests(path string) error {
+	records, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	arguments := selectProcessTests(string(records))
+	if arguments == "" {
+		return fmt.Errorf("%s lists no process tests: run `make check` first", path)
+	}
+	_, err = fmt.Println(arguments)
+	return err
+}
+
+// runStep runs one command of a step, and prints and records its time.
+func runStep(path, step string, argv []string) error {
+	run := runCommand
+	if slices.Contains(argv, "test") {
+		run = runTests
+	}
+	start := time.Now()
+	failure := run(path, argv)
+	elapsed := time.Since(start).Round(time.Second)
+	fmt.Printf("%s: %v\n", step, elapsed)
+	records, err := openToAppend(path)
+	if err != nil {
+		return errors.Join(failure, err)
+	}
+	defer records.Close()
+	_, err = fmt.Fprintf(records, "%s%s %v\n", timePrefix, step, elapsed)
+	return errors.Join(failure, err)
 }
 
 func runTests(path string, argv []string) error {
@@ -62,7 +97,7 @@ func runTests(path string, argv []string) error {
 	return errors.Join(report(events, os.Stdout, skips), command.Wait())
 }
 
-// runCommand prints the output in one piece, because other commands of `make check` print at the same time.
+// runCommand prints the output in one piece, because other commands of the gate print at the same time.
 func runCommand(path string, argv []string) error {
 	skips, err := openToAppend(path)
 	if err != nil {

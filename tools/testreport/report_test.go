@@ -71,3 +71,38 @@ func TestFailedCommandIsInTheSummary(t *testing.T) {
 		t.Errorf("summary:%s", got)
 	}
 }
+
+func TestProcessTestsAreSelectedForTheSecondRun(t *testing.T) {
+	const events = `{"Action":"output","Package":"a","Test":"TestOne","Output":"    a_test.go:5: process test: it runs without -short\n"}
+{"Action":"output","Package":"a","Test":"TestOne","Output":"    a_test.go:6: a message of its cleanup\n"}
+{"Action":"skip","Package":"a","Test":"TestOne"}
+{"Action":"output","Package":"b","Test":"TestTwo/case","Output":"    b_test.go:5: process test: it runs without -short\n"}
+{"Action":"skip","Package":"b","Test":"TestTwo/case"}
+{"Action":"pass","Package":"b","Test":"TestTwo"}
+{"Action":"output","Package":"b","Test":"TestThree","Output":"    b_test.go:9: process test: it runs without -short\n"}
+{"Action":"skip","Package":"b","Test":"TestThree"}
+{"Action":"output","Package":"c","Test":"TestMount","Output":"    c_test.go:7: needs root\n"}
+{"Action":"skip","Package":"c","Test":"TestMount"}
+`
+	var out, records strings.Builder
+	if err := report(strings.NewReader(events), &out, &records); err != nil {
+		t.Fatal(err)
+	}
+	if got := selectProcessTests(records.String()); got != "-run=^(TestOne|TestThree|TestTwo)$ b a" {
+		t.Errorf("selected %q", got)
+	}
+	const want = "\nSkipped tests: 1\n  needs root (1)\n      c TestMount\n\nProcess tests that belong to `make check-rest`: 3\n"
+	if got := summarize(records.String()); got != want {
+		t.Errorf("summary:%s", got)
+	}
+	if err := printProcessTests(filepath.Join(t.TempDir(), "missing")); err == nil {
+		t.Error("a missing report selected tests")
+	}
+}
+
+func TestStepTimesAreSummed(t *testing.T) {
+	records := timePrefix + "vet 40s\n" + timePrefix + "short 3s\n" + timePrefix + "vet 40s\n"
+	if got := strings.Join(strings.Fields(summarize(records)), " "); got != "Skipped tests: 0 Elapsed: vet 1m20s short 3s" {
+		t.Errorf("summary: %s", got)
+	}
+}

@@ -1,14 +1,13 @@
 package ringlogtest
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -43,9 +42,27 @@ func QuickMain(m *testing.M) {
 	Main(m)
 }
 
-// Binary returns the path of the built program.
+// SmokeMain is Main for the few packages whose process tests also run under -short, and so in `make check`.
+func SmokeMain(m *testing.M) {
+	smoke = true
+	Main(m)
+}
+
+var smoke bool
+
+// ProcessTest skips the test under -short. Binary and New call it, so a test needs it only to skip earlier.
+// tools/testreport recognizes these tests by the start of the message.
+func ProcessTest(t testing.TB) {
+	t.Helper()
+	if testing.Short() && !smoke {
+		t.Skip("process test: it runs without -short")
+	}
+}
+
+// Binary returns the path of the built program. Under -short it skips the test.
 func Binary(t testing.TB) string {
 	t.Helper()
+	ProcessTest(t)
 	if *prebuilt != "" {
 		return *prebuilt
 	}
@@ -53,15 +70,16 @@ func Binary(t testing.TB) string {
 	if binary.err != nil {
 		t.Fatal(binary.err)
 	}
+	// This is not part of build, which TestMain may call: `go test` ignores what is opened before the tests start.
+	if err := noteSourcesOnce(); err != nil {
+		t.Fatal(err)
+	}
 	return binary.path
 }
 
 func build() {
 	var root string
 	if root, binary.err = moduleRoot(); binary.err != nil {
-		return
-	}
-	if binary.err = noteSources(root); binary.err != nil {
 		return
 	}
 	binary.directory, binary.err = os.MkdirTemp("", "ringlog-binary-")
@@ -72,9 +90,8 @@ func build() {
 		return
 	}
 	binary.path = filepath.Join(binary.directory, "ringlog")
-	// `make test` names its binary, which saves each package the second that go build takes to find it current.
-	if built := cmp.Or(*prebuilt, os.Getenv("TEST_RINGLOG_BINARY")); built != "" {
-		binary.err = run("cp", built, binary.path)
+	if *prebuilt != "" {
+		binary.err = run("cp", *prebuilt, binary.path)
 		return
 	}
 	binary.err = buildShared(filepath.Join(root, "bin", "test"), binary.path)
@@ -83,7 +100,8 @@ func build() {
 // buildShared links the program once for all test packages: go build leaves a current binary in dir alone. Each
 // package gets a copy, which a later build cannot replace under it.
 func buildShared(dir, target string) error {
-	if os.MkdirAll(dir, 0o755) != nil { // a read-only checkout
+	// os.MkdirAll would make the directory's modification time an input of the cached test result.
+	if run("mkdir", "-p", dir) != nil { // a read-only checkout
 		return compile(target)
 	}
 	shared := filepath.Join(dir, "ringlog")
@@ -105,9 +123,13 @@ func buildShared(dir, target string) error {
 	return run("cp", shared, target)
 }
 
-// compile takes its tags and linker flags from GOFLAGS, which the Makefile sets.
+// DefaultShards is the number of shards of a launched broker that sets none. It is the default on 16 cores.
+const DefaultShards = 4
+
+// compile takes its tags from GOFLAGS, which the Makefile sets. The tag giouring needs -checklinkname=0.
 func compile(target string) error {
-	return run("go", "build", fmt.Sprint("-race=", raceDetector), "-o", target, "ringlog/cmd/ringlog")
+	linkerFlags := fmt.Sprint("-ldflags=-checklinkname=0 -X ringlog/server.linkedShards=", DefaultShards)
+	return run("go", "build", fmt.Sprint("-race=", raceDetector), linkerFlags, "-o", target, "ringlog/cmd/ringlog")
 }
 
 func run(name string, arguments ...string) error {
@@ -131,19 +153,41 @@ func moduleRoot() (string, error) {
 	return "", err
 }
 
-// noteSources lists every directory of the module. `go test` keeps note of what a test
-// opens; of a binary that a test has built it sees nothing, and would go on
-// to show the result of one that was built from other sources.
-func noteSources(root string) error {
-	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // it went meanwhile
-			return nil
-		}
-		if err == nil && entry.IsDir() && path != root && (entry.Name()[0] == '.' || entry.Name() == "bin") {
-			return fs.SkipDir
-		}
+var noteSourcesOnce = sync.OnceValue(noteSources)
+
+// noteSources makes the program's sources inputs of the test. `go test` reuses a result until a file that the test
+// opened changes, but does not see what a child process such as `go build` reads. Opening a directory covers the name,
+// size and modification time of each entry, and so new files too.
+func noteSources() error {
+	root, err := moduleRoot()
+	if err != nil {
 		return err
-	})
+	}
+	const format = `{{if and .Module .Module.Main}}{{.Dir}}
+{{range .EmbedFiles}}{{$.Dir}}/{{.}}
+{{end}}{{end}}`
+	list := exec.Command("go", "list", fmt.Sprint("-race=", raceDetector), "-deps", "-f", format, "ringlog/cmd/ringlog")
+	list.Stderr = os.Stderr
+	output, err := list.Output()
+	if err != nil {
+		return fmt.Errorf("listing the sources of the program under test: %w", err)
+	}
+	inputs := []string{filepath.Join(root, "go.mod"), filepath.Join(root, "go.sum")}
+	for line := range strings.Lines(string(output)) {
+		path := strings.TrimSuffix(line, "\n")
+		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+			path = filepath.Dir(path) // of an embedded file
+		}
+		inputs = append(inputs, path)
+	}
+	for _, path := range inputs {
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		file.Close()
+	}
+	return nil
 }
 
 var prebuilt = flag.String("binary", "", "test this ringlog binary, such as an older release, instead of building one")

@@ -61,6 +61,7 @@ func Start(t testing.TB, options Options) *Broker {
 // New prepares a broker without starting it.
 func New(t testing.TB, options Options) *Broker {
 	t.Helper()
+	ProcessTest(t)
 	if options.DataDirectory == "" {
 		options.DataDirectory = filepath.Join(t.TempDir(), "data")
 	}

@@ -7,4 +7,7 @@
 // to the test that started it, which calls its methods from one goroutine. Race
 // tests run a binary that was built with the race detector, and fail when it
 // found a race.
+//
+// A test that asks for the binary is a process test. `go test -short` skips it,
+// except in the few packages that use SmokeMain.
 package ringlogtest

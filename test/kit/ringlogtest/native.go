@@ -23,9 +23,10 @@ func StartNative(t testing.TB, options Options) (*Broker, string) {
 	return Start(t, options), address
 }
 
-// MainWithExampleBroker is Main for a package whose Example functions need a broker. Its native address is in
+// MainWithExampleBroker is SmokeMain for a package whose Example functions need a broker. Its native address is in
 // NATIVE_BROKER while the tests run.
 func MainWithExampleBroker(m *testing.M) {
+	smoke = true
 	if flag.Parse(); flag.Lookup("test.run").Value.String() == "^$" { // only benchmarks or fuzzing
 		Main(m)
 	}

@@ -38,7 +38,7 @@ func Seed() uint64 { return Volume(1, rand.Uint64()) }
 func SoakOnly(t testing.TB) {
 	t.Helper()
 	if !Soak() {
-		t.Skip("long test: run `make soak` or set RINGLOG_SOAK=1")
+		t.Skip("long test: run `make scenarios` or `make soak`, or set RINGLOG_SOAK=1")
 	}
 }
 
