@@ -40,7 +40,7 @@ func TestBulkCreationDoesNotHoldBackTheImage(t *testing.T) {
 			c.Errorf("%d logs were created before the image was published, and the last batch began with a backlog of %d", unpublished.Load(), backlog.Load())
 		}
 		for partition := range int32(partitions) {
-			_, err := n.Status(c.Context(), n.topic("wide"), partition)
+			_, err := n.Tiers().LogStatus(c.Context(), n.topic("wide"), partition)
 			c.check(err)
 		}
 		if settle(); n.Backlog() != (broker.Backlog{}) || n.OfflineLogs() > 0 {

@@ -110,6 +110,9 @@ type Options struct {
 
 // Broker is this node's services. See the package comment for who may call what.
 type Broker struct {
+	// Reader is that of node. It provides Image, Defaults, WatchImage, Topic and TopicByID.
+	*node.Reader
+
 	options Options
 	engine  engine.API
 	log     *slog.Logger
@@ -205,14 +208,12 @@ func (b *Broker) initNode() {
 	if o.Cluster != nil {
 		b.node.Peers.Send = o.Cluster.Call
 	}
+	b.Reader = &b.node.Reader
 	b.reconciler.topics = b.node.Init(o.Defaults)
 }
 
 // NodeID is this broker's id.
 func (b *Broker) NodeID() int32 { return b.options.NodeID }
-
-// Image returns the cluster as far as this broker has carried it out.
-func (b *Broker) Image() *meta.Image { return b.node.Image() }
 
 // Now is the time for stamps, in Unix milliseconds. Deleting by age needs ExpiryTime.
 func (b *Broker) Now() int64 { return b.node.Now() }
@@ -235,3 +236,18 @@ func (b *Broker) Close() {
 // abandoned reports whether a request ended because its client disconnected or the broker is closing. Unlike a
 // timeout, that is not worth a log line: librdkafka drops its bootstrap connection with requests in flight.
 func abandoned(ctx context.Context) bool { return ctx.Err() == context.Canceled }
+
+// Queues returns the part that serves share groups and dead letters.
+func (b *Broker) Queues() *queue.Service { return b.queues }
+
+// Transactions returns the part that coordinates transactions and writes their markers.
+func (b *Broker) Transactions() *transaction.Service { return b.txns }
+
+// Tiers returns the part that knows what is in tiered storage. It also serves a broker that has none.
+func (b *Broker) Tiers() *tiering.Service { return b.tiers }
+
+// Repair returns the part that handles corrupt records, lost logs and salvage.
+func (b *Broker) Repair() *repairer.Service { return b.repair }
+
+// LagWatch returns the part that samples the lag of the groups that this broker coordinates.
+func (b *Broker) LagWatch() *lagwatch.Watch { return b.lag }

@@ -192,7 +192,7 @@ func (b *Broker) CutOff() bool {
 func (b *Broker) produceLog(topic *Topic, partition int32) (*engine.Log, error) {
 	cluster, log := b.options.Cluster, topic.LocalLog(partition)
 	if cluster == nil || log == nil {
-		return b.leaderLog(topic, partition, LeaderEpochAny)
+		return b.node.LeaderLog(topic, partition, LeaderEpochAny)
 	}
 	p := &topic.Partitions[partition]
 	if !slices.Contains(p.ISR, b.options.NodeID) && !slices.Contains(p.ELR, b.options.NodeID) {

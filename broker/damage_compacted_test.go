@@ -202,7 +202,7 @@ func TestRestoredTransactionIsDecidedWithoutAnIntactReplica(t *testing.T) {
 					c.Error("the restored log has taken a gap without its marker")
 				}
 				dryRun := name == "leader" // a simulated disk cannot set the followers' gap aside
-				gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{Within: c.nodes[1].Damage()[0].Lost, DryRun: dryRun})
+				gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{Within: c.nodes[1].Repair().Damage.List()[0].Lost, DryRun: dryRun})
 				c.check(err)
 				if len(gaps.Aborted) > 0 {
 					c.Errorf("the command aborts %v", gaps.Aborted)
@@ -278,7 +278,7 @@ func TestTransactionThatAGapAbortedIsNeitherServedNorCopied(t *testing.T) {
 		if got := c.nodes[2].fetch(4, readCommitted); got.Err == nil {
 			c.Error("the record is served")
 		}
-		if found := c.nodes[2].Damage(); !slices.ContainsFunc(found, func(d adminwire.Damage) bool { return d.GivenUp && d.From == 4 }) { // a simulated disk cannot set it aside
+		if found := c.nodes[2].Repair().Damage.List(); !slices.ContainsFunc(found, func(d adminwire.Damage) bool { return d.GivenUp && d.From == 4 }) { // a simulated disk cannot set it aside
 			c.Errorf("the broker reports %+v", found)
 		}
 	})

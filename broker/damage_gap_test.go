@@ -105,7 +105,7 @@ func (c *clusterRig) expectStored(offset int64, want []byte) {
 func (c *clusterRig) expectGivenUp(id int32, offset int64) {
 	c.Helper()
 	for _, n := range c.nodes[1:] {
-		found := slices.DeleteFunc(n.Damage(), func(d adminwire.Damage) bool { return d.State == adminwire.DamageRepaired })
+		found := slices.DeleteFunc(n.Repair().Damage.List(), func(d adminwire.Damage) bool { return d.State == adminwire.DamageRepaired })
 		if n.NodeID() != id && len(found) > 0 || n.NodeID() == id && (len(found) != 1 || !found[0].GivenUp || found[0].From != offset || n.stored(offset) == nil) {
 			c.Errorf("broker %d reports %+v", n.NodeID(), found)
 		}
@@ -362,7 +362,7 @@ func TestGapIncludesWhatACopyOnlySeemsToHave(t *testing.T) {
 		c.lose(1, 1, 3)
 		gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{DryRun: true})
 		pass(5 * time.Second)
-		if d := c.nodes[1].Damage(); err != nil || gaps.Lost.String() != "1-2" || len(d) != 1 || d[0].Lost.String() != "1-2" {
+		if d := c.nodes[1].Repair().Damage.List(); err != nil || gaps.Lost.String() != "1-2" || len(d) != 1 || d[0].Lost.String() != "1-2" {
 			c.Errorf("%+v, %v; status has %+v", gaps, err, d)
 		}
 	})
@@ -380,7 +380,7 @@ func TestReplicaWithOtherRecordsIsNamedBeforeAGap(t *testing.T) {
 			c.Errorf("%+v", gaps)
 		}
 		pass(5 * time.Second)
-		if d := c.nodes[1].Damage(); len(d) != 1 || !strings.Contains(d[0].Remedy(), "No copy can supply offsets 2") || !strings.Contains(d[0].Fixes()[0].Loss, "Broker 2 may have") {
+		if d := c.nodes[1].Repair().Damage.List(); len(d) != 1 || !strings.Contains(d[0].Remedy(), "No copy can supply offsets 2") || !strings.Contains(d[0].Fixes()[0].Loss, "Broker 2 may have") {
 			c.Errorf("%+v", d)
 		}
 	})
@@ -395,7 +395,7 @@ func TestPatchChecksTheCompactionOfItsBatches(t *testing.T) {
 		})
 		c.lose(0, 1)
 		pass(3 * time.Second)
-		if d := c.nodes[1].Damage(); len(d) != 1 || !strings.Contains(d[0].Error, "compaction has moved on") {
+		if d := c.nodes[1].Repair().Damage.List(); len(d) != 1 || !strings.Contains(d[0].Error, "compaction has moved on") {
 			c.Errorf("%+v", d)
 		}
 	})
@@ -431,7 +431,7 @@ func TestGapSparesTheRecordsOfLaterEpochs(t *testing.T) {
 		c.check(c.nodes[2].send(plainRecord()).result())
 		pass(2 * time.Second)
 		c.expectBatches(c.nodes[2].fetch(5), 5)
-		if d := c.nodes[2].Damage(); len(d) != 1 || d[0].From != 4 || d[0].To != 4 {
+		if d := c.nodes[2].Repair().Damage.List(); len(d) != 1 || d[0].From != 4 || d[0].To != 4 {
 			c.Errorf("%+v", d)
 		}
 	})

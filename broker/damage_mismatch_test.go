@@ -16,7 +16,7 @@ func TestFollowerIsRefilledIfItsLeadersBatchesDoNotFit(t *testing.T) {
 		})
 		c.lose(2, 2, 3)
 		pass(5 * time.Second)
-		if d := c.nodes[2].Damage(); len(d) != 1 || d[0].State != adminwire.DamageRepairing {
+		if d := c.nodes[2].Repair().Damage.List(); len(d) != 1 || d[0].State != adminwire.DamageRepairing {
 			c.Errorf("%+v", d)
 		}
 		pass(20 * time.Second)

@@ -15,7 +15,7 @@ import (
 
 func (n *rigNode) expectDamage(want ...adminwire.DamageState) {
 	n.rig.Helper()
-	if got := n.Damage(); !slices.EqualFunc(got, want, func(d adminwire.Damage, state adminwire.DamageState) bool { return d.State == state }) {
+	if got := n.Repair().Damage.List(); !slices.EqualFunc(got, want, func(d adminwire.Damage, state adminwire.DamageState) bool { return d.State == state }) {
 		n.rig.Fatalf("broker %d reports %+v, want %v", n.NodeID(), got, want)
 	}
 }
@@ -51,8 +51,8 @@ func TestNewCorruptionTakesNoEarlierVerdict(t *testing.T) {
 			c.lose(offset, 1, 2, 3)
 			n.expectDamage(adminwire.DamageChecking)
 			pass(2 * time.Second)
-			if n.expectDamage(adminwire.DamageLost); n.Damage()[0].Lost.Count() != offset+1 {
-				c.Errorf("%+v", n.Damage())
+			if n.expectDamage(adminwire.DamageLost); n.Repair().Damage.List()[0].Lost.Count() != offset+1 {
+				c.Errorf("%+v", n.Repair().Damage.List())
 			}
 		}
 		tieredRig{clusterRig: c}.trim(2)
@@ -106,7 +106,7 @@ func TestStatusStatesTheFullCostOfItsRemedies(t *testing.T) {
 		c.changeResponses("broker.outcomes", func([]byte) ([]byte, error) { return []byte("malformed"), nil })
 		c.lose(3, 1, 2, 3)
 		pass(3 * time.Second)
-		if d := c.nodes[1].Damage(); len(d) != 1 || !d[0].TrimDeletesRemote || d[0].Aborts != adminwire.AbortsUnknown {
+		if d := c.nodes[1].Repair().Damage.List(); len(d) != 1 || !d[0].TrimDeletesRemote || d[0].Aborts != adminwire.AbortsUnknown {
 			c.Errorf("%+v", d)
 		}
 	})

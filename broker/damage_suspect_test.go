@@ -32,7 +32,7 @@ func (n *rigNode) restoreInterrupted() {
 func (c *clusterRig) expectReportedLoss(offsets string) {
 	c.Helper()
 	pass(30 * time.Second)
-	if d := c.nodes[1].Damage()[0]; d.Lost.String() != offsets || !strings.Contains(d.Fixes()[0].Loss, "older values of its keys") {
+	if d := c.nodes[1].Repair().Damage.List()[0]; d.Lost.String() != offsets || !strings.Contains(d.Fixes()[0].Loss, "older values of its keys") {
 		c.Fatalf("the leader reports %+v", d)
 	}
 	if gaps, err := c.nodes[1].acceptGap(adminwire.GapRequest{}); err != nil || !gaps.Unusable.Aborted {
@@ -104,7 +104,7 @@ func TestRestoredLogWhoseMarkerHasExpiredIsFound(t *testing.T) {
 		c.nodes[1].overwrite(5, expired)
 		c.elect("orders", 2) // a new epoch starts a check, as a restart does
 		pass(2 * time.Second)
-		if found := c.nodes[1].Damage(); !slices.ContainsFunc(found, func(d adminwire.Damage) bool { return d.From == 5 && d.State != adminwire.DamageRepaired }) {
+		if found := c.nodes[1].Repair().Damage.List(); !slices.ContainsFunc(found, func(d adminwire.Damage) bool { return d.From == 5 && d.State != adminwire.DamageRepaired }) {
 			c.Errorf("the restored broker reports %+v", found)
 		}
 	})
@@ -113,7 +113,7 @@ func TestRestoredLogWhoseMarkerHasExpiredIsFound(t *testing.T) {
 func TestFirstAcceptanceNamesTheValuesThatCompactionMayHaveRemoved(t *testing.T) {
 	withLostMarker(t, "ett", func(c *clusterRig) {
 		pass(5 * time.Second)
-		if d := c.nodes[1].Damage()[0]; !strings.Contains(d.Fixes()[0].Loss, "may already have removed") {
+		if d := c.nodes[1].Repair().Damage.List()[0]; !strings.Contains(d.Fixes()[0].Loss, "may already have removed") {
 			c.Errorf("the leader reports %+v", d)
 		}
 	})
@@ -134,7 +134,7 @@ func TestLeaderWhoseSuccessorsCannotTakeOverHasARemedy(t *testing.T) {
 				c.lose(6, 1) // in another segment, so it can be patched
 			}
 			pass(40 * time.Second)
-			d := leader.Damage()[0]
+			d := leader.Repair().Damage.List()[0]
 			if fixes := d.Fixes(); d.Pending() || !strings.Contains(d.Remedy(), "without broker 2 or 3") || len(fixes) != 2 || !fixes[1].LosesData {
 				c.Errorf("the leader reports %+v", d)
 			}

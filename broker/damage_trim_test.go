@@ -79,7 +79,7 @@ func TestTrimSearchesAReplacedLog(t *testing.T) {
 		query, err := json.Marshal(map[string]any{"Topic": [16]byte(n.topic("orders").ID), "Ranges": repair.Between(0, 1)})
 		c.check(err)
 		_, err = n.ServePeerCall(c.Context(), 1, "broker.trimmed", query)
-		if entries := n.Salvage().Entries; err != nil || len(entries) != 1 || entries[0].Log != old {
+		if entries := n.Repair().Report().Entries; err != nil || len(entries) != 1 || entries[0].Log != old {
 			c.Errorf("entries %+v, %v", entries, err)
 		}
 	})

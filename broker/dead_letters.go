@@ -6,7 +6,6 @@ import (
 	"ringlog/broker/admission"
 	"ringlog/broker/internal/queue"
 	"ringlog/group/deadletter"
-	"ringlog/meta"
 )
 
 // LetterAuthorizer decides whether a client may write a dead letter that names a queue and a source. It must not block.
@@ -19,9 +18,6 @@ func (p *Produce) authorizeLetters(part *ProducePart) error {
 	defer admission.AwaitDecompressor(part.Records).Release()
 	return deadletter.AuthorizeBatch(part.Records, p.Letters.CheckLetter)
 }
-
-// GuardsLetters reports whether the letters that clients write to a topic need authorization.
-func (b *Broker) GuardsLetters(topic *meta.Topic) bool { return b.queues.GuardsLetters(topic) }
 
 // CopySourcesIndex returns the index of metadata that lists the sources of the dead letters fetched from a topic so far,
 // or 0 if the topic is not guarded. Another broker must apply it before it authorizes their reader.
@@ -48,15 +44,9 @@ func (f *Fetch) finishGuarded() {
 	ctx, cancel := context.WithTimeout(f.broker.closing, queue.CopyRecordingWait)
 	defer cancel()
 	for i := range f.Parts {
-		if part := &f.Parts[i]; len(part.Batches) > 0 && f.broker.AwaitCopySources(ctx, part.Topic, part.Partition, part.Batches) != nil {
+		if part := &f.Parts[i]; len(part.Batches) > 0 && f.broker.queues.AwaitCopySources(ctx, part.Topic, part.Partition, part.Batches) != nil {
 			part.Batches, part.Bytes, part.Aborted, part.Withheld = nil, 0, nil, true
 		}
 	}
 	f.Done(f)
-}
-
-// AwaitCopySources returns nil once this broker's metadata lists the sources of the dead letters in batches of a
-// partition, or a retriable error after a short wait. The caller then authorizes the reader. Fetch calls it itself.
-func (b *Broker) AwaitCopySources(ctx context.Context, topic *Topic, partition int32, batches [][]byte) error {
-	return b.queues.AwaitCopySources(ctx, topic, partition, batches)
 }

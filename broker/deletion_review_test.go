@@ -35,7 +35,7 @@ func (c *clusterRig) expectFollower(id int32, start int64, held int) {
 	c.Helper()
 	n := c.nodes[id]
 	_, log := n.LocalLog(n.topic("orders"), 0)
-	if got, report := log.Frontiers().Start, n.Salvage(); got != start || len(report.Held) != held {
+	if got, report := log.Frontiers().Start, n.Repair().Report(); got != start || len(report.Held) != held {
 		c.Fatalf("broker %d starts at %d and holds %v", id, got, report.Held)
 	}
 }
@@ -53,7 +53,7 @@ func TestFollowersKeepWhatOnlyTheirLeaderDeleted(t *testing.T) {
 		if pass(4 * time.Second); !slices.Contains(c.orders().ISR, 3) {
 			c.Fatal("a replica that keeps records stays out of the ISR")
 		}
-		c.check(c.nodes[3].DropSalvage(c.nodes[3].Salvage().Held[0].Log.String()))
+		c.check(c.nodes[3].Repair().Drop(c.nodes[3].Repair().Report().Held[0].Log.String()))
 		settle()
 		c.expectFollower(3, 2, 0)
 
@@ -143,7 +143,7 @@ func TestFollowerThatMissedAShortRetentionKeepsTheRecords(t *testing.T) {
 		c.configure("retention.ms", "-1")
 		c.bringBack()
 		c.expectFollower(3, 0, 1)
-		c.check(c.nodes[3].DropSalvage(c.nodes[3].Salvage().Held[0].Log.String()))
+		c.check(c.nodes[3].Repair().Drop(c.nodes[3].Repair().Report().Held[0].Log.String()))
 		pass(5 * time.Second)
 		c.expectFollower(3, 5, 0)
 	})
@@ -162,8 +162,8 @@ func TestRemovedReplicaKeepsWhatOnlyItsLeaderDeleted(t *testing.T) {
 			c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: c.nodes[1].topic("orders").ID, Replicas: []int32{1, 2}}}})
 			c.nodes[3].metadata.open()
 			pass(time.Minute)
-			if n := c.nodes[3]; len(n.Image().Tombstones()) != kept || len(n.Salvage().Held) != kept {
-				c.Errorf("deleted by a user: %t; tombstones %v, held %v", byUser, n.Image().Tombstones(), n.Salvage().Held)
+			if n := c.nodes[3]; len(n.Image().Tombstones()) != kept || len(n.Repair().Report().Held) != kept {
+				c.Errorf("deleted by a user: %t; tombstones %v, held %v", byUser, n.Image().Tombstones(), n.Repair().Report().Held)
 			}
 		})
 	}
@@ -187,8 +187,8 @@ func TestOrdinaryRetentionWithOtherSegmentBoundariesRaisesNoAlarm(t *testing.T) 
 				c.Fatalf("%s: nothing is deleted", name)
 			}
 			for _, n := range c.nodes[2:] {
-				if _, log := n.LocalLog(n.topic("orders"), 0); log.Frontiers().Start < start || len(n.Salvage().Held) > 0 {
-					c.Errorf("%s: the leader starts at %d, broker %d at %d; held %v", name, start, n.NodeID(), log.Frontiers().Start, n.Salvage().Held)
+				if _, log := n.LocalLog(n.topic("orders"), 0); log.Frontiers().Start < start || len(n.Repair().Report().Held) > 0 {
+					c.Errorf("%s: the leader starts at %d, broker %d at %d; held %v", name, start, n.NodeID(), log.Frontiers().Start, n.Repair().Report().Held)
 				}
 			}
 		})
@@ -262,8 +262,8 @@ func TestRemovedReplicaKeepsWhatIsAboutToExpire(t *testing.T) {
 		c.deleteAlone(1)
 		settle()
 		c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: c.nodes[1].topic("orders").ID, Replicas: []int32{1, 2}}}})
-		if pass(20 * time.Second); len(c.nodes[3].Salvage().Held) != 1 {
-			c.Errorf("tombstones %v, held %v", c.nodes[3].Image().Tombstones(), c.nodes[3].Salvage().Held)
+		if pass(20 * time.Second); len(c.nodes[3].Repair().Report().Held) != 1 {
+			c.Errorf("tombstones %v, held %v", c.nodes[3].Image().Tombstones(), c.nodes[3].Repair().Report().Held)
 		}
 	})
 }

@@ -35,7 +35,8 @@
 // # Parts
 //
 // Five packages in broker/internal each own one job and its state. None imports this package: each reads the view through
-// package node, and gets the rest through the arguments of New, such as its Host interface. Broker forwards their released methods.
+// package node, and gets the rest through the arguments of New, such as its Host interface. Callers reach them through
+// [Broker.Queues], [Broker.Transactions], [Broker.Tiers], [Broker.Repair] and [Broker.LagWatch].
 //
 //	queue        share groups at the leader, dead letters
 //	transaction  coordinators, verification, markers, hanging transactions

@@ -32,7 +32,7 @@ func (f *Fetch) source(part *FetchPart) (*engine.Log, error) {
 	if f.AnyReplica {
 		return b.readableReplicaLog(part.Topic, part.Partition, part.LeaderEpoch)
 	}
-	log, err := b.leaderLog(part.Topic, part.Partition, part.LeaderEpoch)
+	log, err := b.node.LeaderLog(part.Topic, part.Partition, part.LeaderEpoch)
 	if len(f.rack) == 0 || !b.followerReads || err != nil && !errors.Is(err, ErrNotLeader) {
 		return log, err
 	}

@@ -34,7 +34,7 @@ func (l coordinatorLog) log(partition, epoch int32) (*engine.Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", coord.ErrNotCoordinator, err)
 	}
-	log, err := l.broker.leaderLog(topic, partition, epoch)
+	log, err := l.broker.node.LeaderLog(topic, partition, epoch)
 	if err != nil && !errors.Is(err, ErrLogOffline) {
 		err = fmt.Errorf("%w: %w", coord.ErrNotCoordinator, err)
 	}

@@ -84,8 +84,8 @@ func TestOldOffsetsExpireOnlyWhenTheLeaderSaysThatTheirRecordsAreGone(t *testing
 		c.nodes[1].calls.shut()
 		c.skipEightDays()
 		c.expectKept("behind", true)
-		if c.nodes[2].SampleLag(); len(c.nodes[2].Lag().Groups) > 0 {
-			t.Errorf("the lag monitor has %+v", c.nodes[2].Lag())
+		if c.nodes[2].SampleLag(); len(c.nodes[2].LagWatch().Snapshot().Groups) > 0 {
+			t.Errorf("the lag monitor has %+v", c.nodes[2].LagWatch().Snapshot())
 		}
 		c.heal()
 		pass(10 * time.Second)

@@ -23,7 +23,7 @@ func TestLagIsObservedAgainOnlyAfterAChange(t *testing.T) {
 			c.Helper()
 			settle()
 			coordinator.SampleLag()
-			seen := coordinator.Lag().Groups[0].Topics[0].Partitions[0]
+			seen := coordinator.LagWatch().Snapshot().Groups[0].Topics[0].Partitions[0]
 			if made := leader.observed.Swap(0); seen.Records() != records || made != calls {
 				c.Fatalf("after %s: lag %d with %d calls, want %d with %d", after, seen.Records(), made, records, calls)
 			}

@@ -136,7 +136,7 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 
 // placeDamage sets LogDir.Damage. A replacement that has no log yet is listed with the first disk.
 func (b *Broker) placeDamage(dirs []LogDir) {
-	for _, d := range b.Damage() {
+	for _, d := range b.repair.Damage.List() {
 		if _, p, err := node.FindPartition(b.Image(), d.Topic, d.Partition); err == nil {
 			dir := &dirs[b.node.DiskOf(b.node.LogID(p))]
 			dir.Damage = append(dir.Damage, d)

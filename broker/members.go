@@ -114,7 +114,7 @@ func nomineesAfter(image *meta.Image, leaving meta.Member) (ids, withdrawn []int
 const removalWait = 5 * time.Second
 
 func (b *Broker) serveSalvageCounts(context.Context, struct{}) (adminwire.SalvageCounts, error) {
-	counts := b.Salvage().Counts()
+	counts := b.repair.Report().Counts()
 	counts.Stuck = b.repair.Remover.StuckLogs()
 	return counts, nil
 }

@@ -16,7 +16,7 @@ func TestControllerRejectsTieringThatItCannotProbe(t *testing.T) {
 
 func TestControllerHasNoLostLogs(t *testing.T) {
 	b, _ := NewMetadataOnly(Options{Logger: slog.New(slog.DiscardHandler)})
-	if lost := b.LostLogs(); lost != nil {
+	if lost := b.repair.Lost.List(); lost != nil {
 		t.Error(lost)
 	}
 }

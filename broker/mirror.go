@@ -47,7 +47,7 @@ func (b *Broker) MirrorLog(id meta.TopicID, partition, epoch int32) (*MirrorLog,
 	if err != nil {
 		return nil, err
 	}
-	log, err := b.leaderLog(topic, partition, epoch)
+	log, err := b.node.LeaderLog(topic, partition, epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (b *Broker) MirrorLog(id meta.TopicID, partition, epoch int32) (*MirrorLog,
 // Frontiers returns the log's positions. Start includes tiered storage.
 func (l *MirrorLog) Frontiers() engine.Frontiers {
 	f := l.log.Frontiers()
-	f.Start = l.broker.LogStart(l.topic, l.partition, f.Start)
+	f.Start = l.broker.tiers.LogStart(l.topic, l.partition, f.Start)
 	return f
 }
 

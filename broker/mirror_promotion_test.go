@@ -97,7 +97,7 @@ func TestTieredProducerStateBeginsAtThePromotionEpoch(t *testing.T) {
 
 		c.loseLog(next, "copy")
 		if pass(2 * time.Second); next.LocalStart("copy") != 2 {
-			c.Fatalf("the new replica starts at offset %d: %+v", next.LocalStart("copy"), first.TierStatus(c.Context(), "copy"))
+			c.Fatalf("the new replica starts at offset %d: %+v", next.LocalStart("copy"), first.Tiers().Status(c.Context(), "copy"))
 		}
 		c.elect("copy", next.NodeID())
 		if got := offsetOf(next, firstBatch(localProducer)); got != 1 {

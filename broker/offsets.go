@@ -40,7 +40,7 @@ var noOffset = ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 // timestamp is at least the one given, exactly, also inside a compressed batch.
 // Nothing at or above the high watermark is found.
 func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
-	log, err := b.leaderLog(topic, partition, leaderEpoch)
+	log, err := b.node.LeaderLog(topic, partition, leaderEpoch)
 	if err != nil {
 		return noOffset, err
 	}
@@ -174,7 +174,7 @@ func (b *Broker) offsetOfMaxTimestamp(ctx context.Context, log *engine.Log, id e
 // or below epoch that the log knows, and the offset where it ends. One whose records were deleted ends where
 // the log's first one begins. Both are -1 for an epoch that was never there.
 func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEpoch, epoch int32) (int32, int64, error) {
-	log, err := b.leaderLog(topic, partition, leaderEpoch)
+	log, err := b.node.LeaderLog(topic, partition, leaderEpoch)
 	if err != nil {
 		return -1, -1, err
 	}
@@ -209,9 +209,4 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 		return epoch, log.Frontiers().Start, nil // there is no batch: the leader's own epoch begins there
 	}
 	return found, end, err
-}
-
-// Status describes a partition's log, including the segments in tiered storage.
-func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (engine.LogStatus, error) {
-	return b.tiers.LogStatus(ctx, topic, partition)
 }

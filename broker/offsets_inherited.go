@@ -5,7 +5,7 @@ import "context"
 // ConfirmInherited waits until a fetch at offset cannot miss a record that an earlier leader has acknowledged. A new
 // leader's high watermark can be below such records until its followers have reported. At other times it returns at once.
 func (b *Broker) ConfirmInherited(ctx context.Context, topic *Topic, partition int32, offset int64) error {
-	log, err := b.leaderLog(topic, partition, LeaderEpochAny)
+	log, err := b.node.LeaderLog(topic, partition, LeaderEpochAny)
 	if err != nil || b.replication.Load() == nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func (b *Broker) ListStableOffset(ctx context.Context, topic *Topic, partition, 
 func (b *Broker) Blocker(topic *Topic, partition int32, stable int64) logend.Blocker {
 	blocker := logend.Blocker{Topic: topic.Name, Partition: partition, Offset: stable,
 		Timeout: time.Duration(node.ConfigInteger(b.options.Defaults, "transaction.max.timeout.ms")) * time.Millisecond}
-	if log, err := b.leaderLog(topic, partition, LeaderEpochAny); err == nil {
+	if log, err := b.node.LeaderLog(topic, partition, LeaderEpochAny); err == nil {
 		if since := log.UnstableSince(); since != 0 {
 			blocker.Blocked = time.Duration(b.Now()-since) * time.Millisecond
 		}
@@ -41,7 +41,7 @@ func (b *Broker) StableBlockedMillis() (longest int64) {
 	for listed := range b.Image().Topics() {
 		topic, err := b.TopicByID(listed.ID)
 		for i := 0; err == nil && i < len(topic.Partitions); i++ {
-			if log, err := b.leaderLog(topic, int32(i), LeaderEpochAny); err == nil {
+			if log, err := b.node.LeaderLog(topic, int32(i), LeaderEpochAny); err == nil {
 				if since := log.UnstableSince(); since != 0 {
 					longest = max(longest, b.Now()-since)
 				}

@@ -63,7 +63,7 @@ type Produce struct {
 	// ZstdRefused refuses zstd batches: the protocol's version has no code for
 	// them (KIP-110).
 	ZstdRefused bool
-	// Letters, if set, authorizes the records that pose as dead letters; see GuardsLetters.
+	// Letters, if set, authorizes the records that pose as dead letters; see queue.Service.GuardsLetters.
 	Letters LetterAuthorizer
 	// Sequence is what orders the produces of the connection that this one came by. Without
 	// one everything is checked in the goroutine of Start, however long that takes.
@@ -203,7 +203,7 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			err = p.admit(part)
 		}
 		if err == nil && !p.Checked {
-			guarded := p.Letters != nil && p.broker.GuardsLetters(part.Topic.Topic)
+			guarded := p.Letters != nil && p.broker.queues.GuardsLetters(part.Topic.Topic)
 			if inPlace && (guarded || recompresses(part)) {
 				return false // before anything of it is begun
 			}

@@ -13,7 +13,7 @@ type ActiveProducer = replica.ProducerState
 // Producers returns the producers that have appended to a partition and are remembered, in
 // the order of their last appends.
 func (b *Broker) Producers(ctx context.Context, topic *Topic, partition int32) ([]ActiveProducer, error) {
-	if _, err := b.leaderLog(topic, partition, LeaderEpochAny); err != nil {
+	if _, err := b.node.LeaderLog(topic, partition, LeaderEpochAny); err != nil {
 		return nil, err
 	}
 	return b.localProducers(ctx, topic, partition)

@@ -247,7 +247,7 @@ func TestARestartLeadsUnderAHigherEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	after := topic.Partitions[0].LeaderEpoch
-	status, err := second.Status(context.Background(), topic, 0)
+	status, err := second.Tiers().LogStatus(context.Background(), topic, 0)
 	if err != nil || after <= before || status.Epoch != after {
 		t.Errorf("epoch %d before, %d after, the log leads under %d (%v)", before, after, status.Epoch, err)
 	}

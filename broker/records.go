@@ -19,7 +19,7 @@ var ErrRecordsKept = node.ErrRecordsKept
 // log's start offset. An offset at or below the start changes nothing;
 // one above the high watermark is ErrOffsetOutOfRange.
 func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int32, offset int64) (start int64, err error) {
-	log, err := b.leaderLog(topic, partition, LeaderEpochAny)
+	log, err := b.node.LeaderLog(topic, partition, LeaderEpochAny)
 	if err != nil {
 		return -1, err
 	}
@@ -61,5 +61,5 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if err := b.awaitReplicas(ctx, topic.Topic, partition, replication.Wait{Start: offset, Timeout: node.ReplicaWaitTimeout}); err != nil {
 		return -1, err
 	}
-	return b.LogStart(topic, partition, log.Frontiers().Start), nil
+	return b.tiers.LogStart(topic, partition, log.Frontiers().Start), nil
 }

@@ -13,9 +13,9 @@ import (
 
 var errStaleTransactions = fmt.Errorf("%w: this replica is out of sync, so its open transactions may have ended; ask the leader", ErrNotLeader)
 
-// replicaLog is leaderLog for a leader or a follower.
+// replicaLog is Node.LeaderLog for a leader or a follower.
 func (b *Broker) replicaLog(topic *Topic, partition, leaderEpoch int32) (*engine.Log, error) {
-	log, err := b.leaderLog(topic, partition, leaderEpoch)
+	log, err := b.node.LeaderLog(topic, partition, leaderEpoch)
 	if errors.Is(err, ErrNotLeader) && b.node.Hosts(&topic.Partitions[partition]) {
 		return topic.OnlineLog(partition)
 	}

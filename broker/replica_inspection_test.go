@@ -24,7 +24,7 @@ func TestFollowersReportOnlyTransactionsThatAreOpen(t *testing.T) {
 		}
 		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
 		expectOpen(stale, true)
-		c.expectError(stale.ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: txn.Producer{ID: p.ID + 1}}), broker.ErrNotLeader)
+		c.expectError(stale.Transactions().ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: txn.Producer{ID: p.ID + 1}}), broker.ErrNotLeader)
 		stale.leaseLost.Store(true)
 		expectRejection()
 		stale.leaseLost.Store(false)

@@ -35,11 +35,11 @@ func (n *rigNode) writeSegment(batches ...[]byte) {
 func (n *rigNode) expectRefillSalvage(want string) {
 	n.rig.Helper()
 	got := ""
-	for _, e := range n.Salvage().Entries {
+	for _, e := range n.Repair().Report().Entries {
 		got += fmt.Sprintf("%s [%d,%d) accepted=%t", e.Reason, e.From, e.To, e.Accepted)
 	}
 	if left := n.Image().Tombstones(); got != want || len(left) > 0 {
-		n.rig.Errorf("salvage is %q, want %q; tombstones %v, held %+v", got, want, left, n.Salvage().Held)
+		n.rig.Errorf("salvage is %q, want %q; tombstones %v, held %+v", got, want, left, n.Repair().Report().Held)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestRefillKeepsAnIntactBatchOfAnotherEpoch(t *testing.T) {
 				c.lose(0, 2) // a read from here would get the original batches from memory
 				c.lose(offset, 2)
 				if pass(time.Minute); follower.ordersLog() == old || len(follower.Image().Tombstones()) != 1 {
-					c.Errorf("offset %d: the replaced log does not wait for the leader (differs %t, replaced %t): %+v", offset, differs, follower.ordersLog() != old, follower.Salvage())
+					c.Errorf("offset %d: the replaced log does not wait for the leader (differs %t, replaced %t): %+v", offset, differs, follower.ordersLog() != old, follower.Repair().Report())
 				}
 				c.responding.Store(nil)
 				pass(time.Minute)

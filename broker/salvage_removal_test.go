@@ -18,7 +18,7 @@ func (c *clusterRig) reassignOrders(replicas ...int32) {
 func (c *clusterRig) expectHeld(tombstones, held int) {
 	c.Helper()
 	pass(time.Minute)
-	reported := append(c.nodes[1].Salvage().Held, c.nodes[2].Salvage().Held...)
+	reported := append(c.nodes[1].Repair().Report().Held, c.nodes[2].Repair().Report().Held...)
 	if got := len(c.nodes[3].Image().Tombstones()); got != tombstones || len(reported) != held {
 		c.Fatalf("%d tombstones, want %d; held %+v, want %d", got, tombstones, reported, held)
 	}
@@ -48,11 +48,11 @@ func TestRemovedReplicaWithTheOnlyCopyIsHeld(t *testing.T) {
 		}
 		c.heal()
 		c.expectHeld(2, 2)
-		held := c.nodes[1].Salvage().Held[0]
+		held := c.nodes[1].Repair().Report().Held[0]
 		if held.Topic != "orders" || !strings.Contains(held.Error, "cannot set aside") {
 			c.Errorf("%+v", held)
 		}
-		c.check(c.nodes[1].DropSalvage(held.Log.String()))
+		c.check(c.nodes[1].Repair().Drop(held.Log.String()))
 		c.expectHeld(1, 1)
 		c.commit(meta.DeleteTopics{IDs: []meta.TopicID{id}})
 		c.createTopic(c.nodes[3], "orders", 3)
@@ -71,7 +71,7 @@ func TestRemovedReplicaDropsOnlyAnUnacknowledgedTail(t *testing.T) {
 			c.reassignOrders(2, 3)
 			c.nodes[1].metadata.open()
 			c.expectHeld(held, held)
-			for _, log := range c.nodes[1].Salvage().Held {
+			for _, log := range c.nodes[1].Repair().Report().Held {
 				if !strings.Contains(log.Error, "cannot set aside") {
 					c.Errorf("%+v", log)
 				}
@@ -131,7 +131,7 @@ func TestInSyncReplicaIsKeptUntilItsLeaderResponds(t *testing.T) {
 		c.expectHeld(1, 0)
 		pass(2 * time.Minute)
 		c.expectHeld(1, 1)
-		if counts := c.nodes[1].Salvage().Counts(); counts.Uncompared != 1 {
+		if counts := c.nodes[1].Repair().Report().Counts(); counts.Uncompared != 1 {
 			c.Errorf("without a leader: %+v", counts)
 		}
 		c.expectError(c.nodes[2].Unregister(c.Context(), 1), meta.ErrInvalidRequest)

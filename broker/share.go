@@ -5,9 +5,6 @@ import (
 
 	"ringlog/broker/internal/queue"
 	"ringlog/group"
-	"ringlog/group/queuetag"
-	"ringlog/group/share"
-	"ringlog/meta"
 )
 
 // Errors of share groups.
@@ -31,28 +28,6 @@ type (
 	QueuePartition = queue.PartitionStatus
 )
 
-// OpenShareSession starts a session, which the caller must close.
-func (b *Broker) OpenShareSession(groupID string) (*ShareSession, error) {
-	return b.queues.OpenSession(groupID)
-}
-
-// DescribeQueue describes a share group by asking its coordinator and the leaders of its partitions.
-func (b *Broker) DescribeQueue(ctx context.Context, groupID string) (*Queue, error) {
-	return b.queues.Describe(ctx, groupID)
-}
-
-// QueueDefaults returns the defaults of a share group, or Kafka's for any other id. It waits for the group's
-// coordinator until ctx ends.
-func (b *Broker) QueueDefaults(ctx context.Context, groupID string) (meta.QueueDefaults, error) {
-	return b.queues.QueueDefaults(ctx, groupID)
-}
-
-// DeadJobs lists the dead jobs that a share group keeps in a partition, from an offset on. The caller must have
-// checked that the user may read the topic.
-func (b *Broker) DeadJobs(ctx context.Context, groupID string, id SharePartition, from int64) (share.DeadList, error) {
-	return b.queues.DeadJobs(ctx, groupID, id, from)
-}
-
 // QueuesWithUnlistedJobs returns the queues that this broker coordinates and that may have dead jobs which only their
 // letters know. It asks no other broker, and leaves out the coordinators that are loading.
 func (b *Broker) QueuesWithUnlistedJobs(ctx context.Context) (groupIDs []string) {
@@ -66,15 +41,6 @@ func (b *Broker) QueuesWithUnlistedJobs(ctx context.Context) (groupIDs []string)
 	}
 	return groupIDs
 }
-
-// JobState describes what a share group has done with one record. The caller must have checked that the user may read
-// the topic.
-func (b *Broker) JobState(ctx context.Context, groupID string, id SharePartition, offset int64) (share.Job, error) {
-	return b.queues.JobState(ctx, groupID, id, offset)
-}
-
-// ShareMetrics returns the current figures.
-func (b *Broker) ShareMetrics() ShareMetrics { return b.queues.Metrics() }
 
 // ShareHeartbeat passes a heartbeat to the group's coordinator, which must be this broker.
 func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbeat) (*group.ShareHeartbeatAnswer, error) {
@@ -126,21 +92,4 @@ func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.Mi
 		b.queues.RecordStart(request.GroupID)
 	}
 	return *result, result.Err
-}
-
-// Redrive makes finished offsets, in ascending order, available to a share group again, and returns when that is
-// durable. After an error it may have taken effect.
-func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition, offsets []int64) (share.Redriven, error) {
-	return b.RedriveWith(ctx, groupID, id, share.Redrive{Offsets: offsets})
-}
-
-// RedriveWith is Redrive with options. With Once it is safe to repeat.
-func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
-	return b.queues.Redrive(ctx, groupID, id, redrive)
-}
-
-// ExportQueue returns the stored progress of a share group for a mirror. It leaves out the dead jobs of the
-// topics that the user may not read.
-func (b *Broker) ExportQueue(ctx context.Context, groupID string, mayRead func(topic string) bool) (map[meta.TopicID]queuetag.Exported, error) {
-	return b.queues.Export(ctx, groupID, mayRead)
 }

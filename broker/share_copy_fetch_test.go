@@ -206,10 +206,10 @@ func TestLetterFromAFormerDeadLetterTopicNamesItsOrigin(t *testing.T) {
 		if got := q.letters("dlq.orders"); len(got) != 1 || !strings.Contains(got[0], "origin=jobs") {
 			q.Errorf("letters %q", got)
 		}
-		if n := q.nodes[1]; !n.GuardsLetters(n.topic("orders").Topic) {
+		if n := q.nodes[1]; !n.Queues().GuardsLetters(n.topic("orders").Topic) {
 			q.Error("clients may write unauthorized origins")
 		}
-		if q.createTopic(q.nodes[1], "dlq.later", 1); !q.nodes[1].GuardsLetters(q.nodes[1].topic("dlq.later").Topic) {
+		if q.createTopic(q.nodes[1], "dlq.later", 1); !q.nodes[1].Queues().GuardsLetters(q.nodes[1].topic("dlq.later").Topic) {
 			q.Error("clients may write unauthorized letters before the topic has the setting")
 		}
 	})

@@ -17,7 +17,7 @@ func TestDeadJobsOutlastFailovers(t *testing.T) {
 	withQueue(t, nil, func(q queueRig) {
 		expectDead := func(want string) {
 			q.Helper()
-			list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
+			list, err := q.nodes[3].Queues().DeadJobs(q.Context(), queueID, q.orders, 0)
 			if q.check(err); fmt.Sprint(list.Ranges) != want {
 				q.Fatalf("the dead jobs are %v, want %s", list.Ranges, want)
 			}
@@ -33,7 +33,7 @@ func TestDeadJobsOutlastFailovers(t *testing.T) {
 		q.elect("orders", 2)
 		expectDead("[{1 2 1 rejected  0}]")
 
-		done, err := q.nodes[1].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 2, 3}, Kept: true})
+		done, err := q.nodes[1].Queues().Redrive(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 2, 3}, Kept: true})
 		if q.check(err); done.Revived != 1 {
 			q.Fatalf("%+v, want only offset 2 revived", done)
 		}
@@ -62,7 +62,7 @@ func TestRinglogQueueBacksOffOnEveryLeader(t *testing.T) {
 			q.Fatalf("after a failure: %+v", p)
 		}
 		w.expect(time.Minute, "0-0#2")
-		if defaults, err := q.nodes[1].QueueDefaults(q.Context(), queueID); defaults != meta.QueueDefaultsRinglog {
+		if defaults, err := q.nodes[1].Queues().QueueDefaults(q.Context(), queueID); defaults != meta.QueueDefaultsRinglog {
 			q.Fatalf("another broker reports %v, %v", defaults, err)
 		}
 	})
@@ -87,7 +87,7 @@ func TestDeadJobsStayWithinTheirShareOfTheGroupsMemory(t *testing.T) {
 		w.Acknowledge(q.Context(), acks)
 		q.check(acks[0].Err)
 		settle()
-		list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
+		list, err := q.nodes[3].Queues().DeadJobs(q.Context(), queueID, q.orders, 0)
 		q.check(err)
 		if kept := len(list.Ranges); kept < 250 || kept > 750 {
 			q.Fatalf("%d ranges are kept, want those that fit into 3,000 bytes", kept)
@@ -124,7 +124,7 @@ func TestDeadJobsAreCountedExactlyThroughFailoversAtTheLimit(t *testing.T) {
 			leader = leader%3 + 1
 			q.elect("orders", leader)
 		}
-		list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
+		list, err := q.nodes[3].Queues().DeadJobs(q.Context(), queueID, q.orders, 0)
 		q.check(err)
 		var listed int64
 		states := map[int64]share.JobState{60_000: share.JobWaiting}
@@ -138,7 +138,7 @@ func TestDeadJobsAreCountedExactlyThroughFailoversAtTheLimit(t *testing.T) {
 			q.Errorf("%d jobs are counted and %d listed, with %d mixed ranges", counted, listed, len(states)-1)
 		}
 		for offset, want := range states {
-			if job, err := q.nodes[2].JobState(q.Context(), queueID, q.orders, offset); err != nil || job.State != want {
+			if job, err := q.nodes[2].Queues().JobState(q.Context(), queueID, q.orders, offset); err != nil || job.State != want {
 				q.Errorf("job %d is %+v, want %s: %v", offset, job, want, err)
 			}
 		}

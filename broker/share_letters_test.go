@@ -41,7 +41,7 @@ func TestLettersAndRedriveStreamTheirSources(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		w.ack(0, 2, share.Reject)
 		settle()
-		got, err := q.nodes[1].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 1, 2}, Checksums: map[int64]uint32{0: 7}})
+		got, err := q.nodes[1].Queues().Redrive(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 1, 2}, Checksums: map[int64]uint32{0: 7}})
 		runtime.ReadMemStats(&after)
 		if q.check(err); got.Revived != 2 || len(got.Expired) != 1 {
 			q.Errorf("%+v, want only the wrong checksum to expire", got)
@@ -62,7 +62,7 @@ func TestLetterThatExceedsALimitSaysSo(t *testing.T) {
 				b.Append(now, []byte("fits"), make([]byte, 900))
 			}).ack(0, 1, share.Reject)
 			settle()
-			if got := q.letters("dlq.orders"); len(got) != 2 || !strings.HasSuffix(got[0], "omitted=size") || !strings.HasPrefix(got[1], "fits=") || q.nodes[1].ShareMetrics().OmittedCopies != 1 {
+			if got := q.letters("dlq.orders"); len(got) != 2 || !strings.HasSuffix(got[0], "omitted=size") || !strings.HasPrefix(got[1], "fits=") || q.nodes[1].Queues().Metrics().OmittedCopies != 1 {
 				q.Errorf("%v: letters %.200q", limits, got)
 			}
 		})

@@ -105,7 +105,7 @@ func TestQueueSkipsNothingAfterAnUncleanElectionOfItsCoordinator(t *testing.T) {
 				pass(time.Second)
 				q.join("fresh", "orders")
 				q.worker(1).expect(time.Second, c.want)
-				if queue, err := q.nodes[1].DescribeQueue(q.Context(), queueID); err != nil || queue.Partitions[0].Lost != 0 {
+				if queue, err := q.nodes[1].Queues().Describe(q.Context(), queueID); err != nil || queue.Partitions[0].Lost != 0 {
 					q.Errorf("%+v, %v", queue, err)
 				}
 			})

@@ -17,7 +17,7 @@ func TestRedriveMarksOutlastFailovers(t *testing.T) {
 	withQueue(t, nil, func(q queueRig) {
 		redrive := func(want int) {
 			q.Helper()
-			done, err := q.nodes[3].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 1}, Once: true})
+			done, err := q.nodes[3].Queues().Redrive(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 1}, Once: true})
 			if q.check(err); done.Revived != want || done.Handled != 2 {
 				q.Fatalf("%+v, want %d revived", done, want)
 			}
@@ -84,7 +84,7 @@ func TestLetterDoesNotRedriveAnotherRecordAtItsOffset(t *testing.T) {
 			for _, l := range letters {
 				request.Offsets, request.Checksums[l.Offset] = append(request.Offsets, l.Offset), l.Checksum
 			}
-			done, err := n.RedriveWith(q.Context(), queueID, q.orders, request)
+			done, err := n.Queues().Redrive(q.Context(), queueID, q.orders, request)
 			if q.check(err); done.Revived != revived || !slices.Equal(done.Expired, expired) {
 				q.Errorf("%+v, want %d revived and %v expired", done, revived, expired)
 			}
@@ -108,7 +108,7 @@ func TestDryRunCoversMirroredQueues(t *testing.T) {
 		q.join("other", "copy")
 		expectHandled := func(id meta.TopicID, request share.Redrive, want int) {
 			q.Helper()
-			done, err := n.RedriveWith(q.Context(), queueID, broker.SharePartition{Topic: id}, request)
+			done, err := n.Queues().Redrive(q.Context(), queueID, broker.SharePartition{Topic: id}, request)
 			if q.check(err); done.Handled != want {
 				q.Errorf("%+v, want %d handled", done, want)
 			}

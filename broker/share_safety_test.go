@@ -38,7 +38,7 @@ func TestShareSessionsOfAllGroupsAreCapped(t *testing.T) {
 		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
 		open := func(group string, want error) *broker.ShareSession {
 			c.Helper()
-			s, err := c.nodes[1].OpenShareSession(group)
+			s, err := c.nodes[1].Queues().OpenSession(group)
 			if err == nil {
 				c.Cleanup(s.Close)
 			}

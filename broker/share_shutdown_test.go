@@ -41,7 +41,7 @@ func TestWaitingShareFetchDoesNotSpinDuringShutdown(t *testing.T) {
 		check(b.FindGroupCoordinator(t.Context(), "g"))
 		settle()
 		check(b.ShareHeartbeat(t.Context(), &group.ShareHeartbeat{GroupID: "g", MemberID: "m", Names: []string{"orders"}}))
-		session, err := b.OpenShareSession("g")
+		session, err := b.Queues().OpenSession("g")
 		check(session, err)
 		defer session.Close()
 		records := session.Fetch(t.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{{Topic: topic.ID}}, RecordsMax: 1, BytesMax: 1, Wait: time.Second})

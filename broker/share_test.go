@@ -90,7 +90,7 @@ func (q queueRig) produce(keys ...string) { q.check(q.nodes[1].send(keyed(keys..
 
 func (q queueRig) describe() broker.QueuePartition {
 	q.Helper()
-	queue, err := q.nodes[3].DescribeQueue(q.Context(), queueID)
+	queue, err := q.nodes[3].Queues().Describe(q.Context(), queueID)
 	q.check(err)
 	return queue.Partitions[0]
 }
@@ -101,7 +101,7 @@ type worker struct {
 }
 
 func (q queueRig) worker(node int32) worker {
-	s, err := q.nodes[node].OpenShareSession(queueID)
+	s, err := q.nodes[node].Queues().OpenSession(queueID)
 	q.check(err)
 	q.Cleanup(s.Close)
 	return worker{s, q}
@@ -254,7 +254,7 @@ func TestResetReachesALeaderThatHasTheStateInMemory(t *testing.T) {
 		q.check(err)
 		q.check(q.nodes[2].AlterShareOffsets(q.Context(), &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: q.orders.Topic, Offset: 1}}}))
 		q.worker(1).expect(0, "1-2#1")
-		if pass(3 * time.Minute); q.nodes[1].ShareMetrics().Partitions != 0 {
+		if pass(3 * time.Minute); q.nodes[1].Queues().Metrics().Partitions != 0 {
 			q.Fatal("an idle share-partition stays in memory")
 		}
 		w.expect(0, "1-2#2")
@@ -301,7 +301,7 @@ func TestFiftyWorkersOnEightPartitionsAllGetWork(t *testing.T) {
 			})
 		}
 		running.Wait()
-		if m := q.nodes[1].ShareMetrics(); slices.Min(done) == 0 || m.Acquired != 16_000 || m.Accepted != 16_000 {
+		if m := q.nodes[1].Queues().Metrics(); slices.Min(done) == 0 || m.Acquired != 16_000 || m.Accepted != 16_000 {
 			q.Fatalf("records by worker: %v; %+v", done, m)
 		}
 	})
@@ -380,7 +380,7 @@ func TestDeadLettersOutlastAnOutageAndAFailover(t *testing.T) {
 		if got := q.describe(); got.Lag != 0 || got.Dead != 3 {
 			q.Fatalf("%+v", got)
 		}
-		redriven, err := q.nodes[3].Redrive(q.Context(), queueID, q.orders, []int64{0, 2})
+		redriven, err := q.nodes[3].Queues().Redrive(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 2}})
 		if q.check(err); redriven.Revived != 2 || q.describe().Dead != 1 {
 			q.Fatalf("%+v, %+v", redriven, q.describe())
 		}
@@ -403,7 +403,7 @@ func TestDeadLetterLoopIsBroken(t *testing.T) {
 		w.expect(0, "0-1#1")
 		w.ack(0, 1, share.Reject)
 		settle()
-		if got := q.letters("dlq.first"); len(got) != 1 || !strings.HasSuffix(got[0], "path=dlq.other,orders") || q.nodes[1].ShareMetrics().DeadLetterLoops != 1 || q.describe().Lag != 0 {
+		if got := q.letters("dlq.first"); len(got) != 1 || !strings.HasSuffix(got[0], "path=dlq.other,orders") || q.nodes[1].Queues().Metrics().DeadLetterLoops != 1 || q.describe().Lag != 0 {
 			q.Fatalf("letters %q, %+v", got, q.describe())
 		}
 	})
@@ -499,7 +499,7 @@ func TestShareGroupSkipsCompactedRecords(t *testing.T) {
 	if described := q.describe(); !strings.HasPrefix(got, "0-0#2 2-2#2 3-3#1 5-") || described.InFlight != end-2 || described.Lost != 0 {
 		t.Fatalf("fetched %s of %d offsets: %+v", got, end, described)
 	}
-	if done, err := b.Redrive(t.Context(), queueID, q.orders, []int64{4}); err != nil || done.Revived != 0 || len(done.Expired) != 1 {
+	if done, err := b.Queues().Redrive(t.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{4}}); err != nil || done.Revived != 0 || len(done.Expired) != 1 {
 		t.Fatalf("re-drive of a compacted record: %+v, %v", done, err)
 	}
 }

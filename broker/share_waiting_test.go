@@ -54,7 +54,7 @@ func TestWaitingJobsSurviveAFailoverAndUseNoLocks(t *testing.T) {
 			}
 		}
 		expectCounts(0, jobs)
-		exported, err := q.nodes[2].ExportQueue(q.Context(), queueID, func(string) bool { return false })
+		exported, err := q.nodes[2].Queues().Export(q.Context(), queueID, func(string) bool { return false })
 		if ranges := exported[q.orders.Topic][0].Unfinished; err != nil || len(ranges) != jobs {
 			t.Fatalf("a mirror gets %d ranges: %v", len(ranges), err)
 		}

@@ -12,7 +12,7 @@ import (
 func (b *Broker) TableUses(lagSeriesMax int) []limits.Use {
 	needs := b.lag.Needs()
 	uses := []limits.Use{
-		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.TransactionMetrics().HeldBytes.Load(), node.ConfigInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
+		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.txns.Runtime.Metrics().HeldBytes.Load(), node.ConfigInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
 		b.coordinatorUse(meta.OffsetsTopic, limits.Groups, b.groups.runtime.NeededBytes(), b.options.GroupsBytesMax),
 		{Table: limits.ShareSessions, Used: b.queues.Sessions(), Max: node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions")},
 		{Table: limits.LagSeries, Used: int64(needs.Series), Max: int64(lagSeriesMax)},

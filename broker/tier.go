@@ -16,19 +16,6 @@ import (
 // Tier returns the broker's tiered storage, or nil if it has none. REQUIRES: Start has returned.
 func (b *Broker) Tier() *tier.Tier { return b.tiers.Tier }
 
-// LogStart returns the first offset in either tier, given the start of the local log.
-func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64 {
-	return b.tiers.LogStart(topic, partition, localStart)
-}
-
-// TierStatus describes the partitions of a tiered topic, asking their replicas. It returns none for other topics.
-func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
-	return b.tiers.Status(ctx, name)
-}
-
-// TierHeld describes the objects that are exempt from deletion, and where the store is.
-func (b *Broker) TierHeld(ctx context.Context) (tier.Held, error) { return b.tiers.Held(ctx) }
-
 // openRemoteStore is replaced by tests that need a slow store.
 var openRemoteStore = objstore.Open
 

@@ -39,7 +39,7 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 		return false
 	}
 	unchecked := b.tiers.MayRegain(part.Topic, part.Partition, part.Offset, ends.Start) // first, so that start includes what the check has found
-	start := b.LogStart(part.Topic, part.Partition, ends.Start)
+	start := b.tiers.LogStart(part.Topic, part.Partition, ends.Start)
 	switch {
 	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
 		part.Err = ErrNotLeader

@@ -42,7 +42,7 @@ func withTieredCluster(t *testing.T, level meta.FeatureLevel, test func(c tiered
 		}
 		c.check(c.alter("segment.ms=604800000"))
 		if pass(20 * time.Second); c.remote().End != 3 {
-			c.Fatalf("%+v", c.nodes[1].TierStatus(c.Context(), "orders"))
+			c.Fatalf("%+v", c.nodes[1].Tiers().Status(c.Context(), "orders"))
 		}
 		test(c)
 	})
@@ -103,7 +103,7 @@ func TestLeaderKeepsSegmentsWhileAFollowerHasAnotherStore(t *testing.T) {
 		c.check(c.alter("local.retention.bytes=0"))
 		pass(15 * time.Second)
 		c.expectLocalStarts([3]int64{})
-		if status := c.nodes[2].TierStatus(c.Context(), "orders")[0]; !strings.HasPrefix(fmt.Sprint(status.StoreMismatch), "[broker 3: store mismatch") {
+		if status := c.nodes[2].Tiers().Status(c.Context(), "orders")[0]; !strings.HasPrefix(fmt.Sprint(status.StoreMismatch), "[broker 3: store mismatch") {
 			c.Fatalf("%+v", status)
 		}
 		c.trim(1)
@@ -140,7 +140,7 @@ func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
 
 		c.mount(1, "private") // so that the leader cannot clear the remote log
 		c.check(c.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
-		if start := c.nodes[1].LogStart(c.nodes[1].topic("orders"), 0, 3); start != 3 {
+		if start := c.nodes[1].Tiers().LogStart(c.nodes[1].topic("orders"), 0, 3); start != 3 {
 			c.Fatalf("a disabled remote log is visible from offset %d", start)
 		}
 		if c.trim(2); c.remote().Start != 2 {
@@ -208,7 +208,7 @@ func TestRemoteReadsByTimestampSkipTrimmedRecordsOfABatch(t *testing.T) {
 		pass(time.Second)
 		c.check(c.nodes[1].send(plainRecord()).result())
 		if pass(15 * time.Second); c.nodes[1].LocalStart("orders") < 6 {
-			c.Fatalf("%+v", c.nodes[1].TierStatus(c.Context(), "orders"))
+			c.Fatalf("%+v", c.nodes[1].Tiers().Status(c.Context(), "orders"))
 		}
 		c.trim(5)
 		c.expectOffset(0, 5)

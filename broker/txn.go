@@ -11,7 +11,6 @@ import (
 	"ringlog/group"
 	"ringlog/group/coord"
 	"ringlog/group/txn"
-	"ringlog/internal/adminwire"
 	"ringlog/meta"
 )
 
@@ -175,23 +174,4 @@ func (b *Broker) ListTransactions(ctx context.Context, r txn.List, visit func(tx
 		}
 	}
 	return err
-}
-
-// TransactionMetrics returns the figures of the transaction coordinators. REQUIRES: the broker was started.
-func (b *Broker) TransactionMetrics() *coord.Metrics { return b.txns.Runtime.Metrics() }
-
-// ForceMarker ends a producer's open transaction in one partition, without its coordinator.
-func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
-	return b.txns.ForceMarker(ctx, p, marker)
-}
-
-// HangingTransactions returns those in the partitions that this broker leads. It waits for nothing. complete is false
-// while a coordinator is unavailable.
-func (b *Broker) HangingTransactions() (hanging []adminwire.Hanging, complete bool) {
-	return b.txns.Hanging()
-}
-
-// AbortHanging aborts one of HangingTransactions. It fails if a coordinator or its producer has taken it up again.
-func (b *Broker) AbortHanging(ctx context.Context, p txn.Partition, producer txn.Producer) error {
-	return b.txns.AbortHanging(ctx, p, producer)
 }

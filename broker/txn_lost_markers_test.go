@@ -45,11 +45,11 @@ func withLostOutcome(t *testing.T, salvageBytes string, test func(c *clusterRig,
 
 func (c *clusterRig) expectTransactionSetAside(leader *rigNode, p txn.Producer, accepted bool) {
 	c.Helper()
-	entries := leader.Salvage().Entries
+	entries := leader.Repair().Report().Entries
 	if len(entries) != 1 || entries[0].Reason != "lost-outcome" || entries[0].Records != 2 || entries[0].To != 3 || entries[0].Accepted != accepted {
 		c.Fatalf("salvage: %+v", entries)
 	}
-	page, err := leader.ReadSalvage(entries[0].ID, 0, 1<<20)
+	page, err := leader.Repair().Salvage.Store.Read(entries[0].ID, 0, 1<<20)
 	if c.check(err); len(page.Gaps) > 0 || len(page.Batches) != 2 || page.Batches[1].Data.BaseOffset() != 2 || page.Batches[1].Outcome != salvage.Open {
 		c.Fatalf("the entry has %+v", page)
 	}
@@ -61,7 +61,7 @@ func (c *clusterRig) expectTransactionSetAside(leader *rigNode, p txn.Producer, 
 func (c *clusterRig) awaitHanging(leader *rigNode) {
 	c.Helper()
 	for range 1000 {
-		if hanging, _ := leader.HangingTransactions(); len(hanging) == 1 {
+		if hanging, _ := leader.Transactions().Hanging(); len(hanging) == 1 {
 			return
 		}
 		settle()
@@ -93,7 +93,7 @@ func TestTransactionWithALostMarkerIsSetAside(t *testing.T) {
 func TestHangingTransactionIsSetAsideBeforeItsAbort(t *testing.T) {
 	withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
 		c.awaitHanging(leader)
-		c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
+		c.check(leader.Transactions().AbortHanging(c.Context(), ordersPartition, p))
 		c.expectTransactionSetAside(leader, p, true)
 	})
 }
@@ -104,14 +104,14 @@ func TestTransactionThatCannotBeSetAsideHangs(t *testing.T) {
 		c.check(endTransaction(c.T, coordinator.Broker, p, false))
 		c.awaitHanging(leader)
 		c.expectState(coordinator, txn.PrepareAbort)
-		c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
+		c.check(leader.Transactions().AbortHanging(c.Context(), ordersPartition, p))
 		c.check(leader.send(transactionalRecord(p, 2), inTransaction).result())
-		if evicted := leader.Salvage().Evictions; len(evicted) != 1 || evicted[0].Records != 2 {
+		if evicted := leader.Repair().Report().Evictions; len(evicted) != 1 || evicted[0].Records != 2 {
 			c.Fatalf("evictions: %+v", evicted)
 		}
 		for range 8 {
 			pass(time.Second)
-			if leader.AbortHanging(c.Context(), ordersPartition, p) == nil {
+			if leader.Transactions().AbortHanging(c.Context(), ordersPartition, p) == nil {
 				c.Fatal("the producer's next transaction was aborted as hanging")
 			}
 		}
@@ -190,7 +190,7 @@ func TestPriorsAreSentWithVerificationsAndMarkers(t *testing.T) {
 
 func (c *clusterRig) expectNothingSetAside(n *rigNode) {
 	c.Helper()
-	if report := n.Salvage(); len(report.Entries)+len(report.Evictions) > 0 {
+	if report := n.Repair().Report(); len(report.Entries)+len(report.Evictions) > 0 {
 		c.Fatalf("salvage: %+v", report)
 	}
 }
@@ -268,7 +268,7 @@ func TestStandaloneBrokerAbortsOnlyWhatItHasSetAside(t *testing.T) {
 
 		c.deliverMarker(node, secondMarker(p, false))
 		c.expectBatches(fetchFrom(b, 0, readCommitted), 0, 1, 2)
-		if entries := b.Salvage().Entries; len(entries) == 0 || entries[len(entries)-1].Records != 2 {
+		if entries := b.Repair().Report().Entries; len(entries) == 0 || entries[len(entries)-1].Records != 2 {
 			t.Fatalf("salvage: %+v", entries)
 		}
 	})
@@ -322,7 +322,7 @@ func TestTransactionOfAnExpiredProducerIsSetAside(t *testing.T) {
 		pass(2 * time.Second)
 		c.check(leader.send(plainRecord()).result())
 		c.deliverMarker(leader, secondMarker(p, false))
-		if entries := leader.Salvage().Entries; len(entries) != 1 || entries[0].Records != 1 || entries[0].To != 2 {
+		if entries := leader.Repair().Report().Entries; len(entries) != 1 || entries[0].Records != 1 || entries[0].To != 2 {
 			c.Fatalf("salvage: %+v", entries)
 		}
 	})
@@ -332,7 +332,7 @@ func TestRetryDoesNotSetTheNextTransactionAside(t *testing.T) {
 	// Salvage has room for the next transaction only.
 	withLostOutcome(t, "100", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
 		c.deliverMarker(leader, secondMarker(p, false))
-		c.check(leader.ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p}))
+		c.check(leader.Transactions().ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p}))
 		c.check(leader.send(transactionalRecord(p, 2), inTransaction).result())
 		pass(11 * time.Second)
 		c.expectNothingSetAside(leader)
@@ -385,13 +385,13 @@ func TestHangingTransactionIsAbortedOnceItsGapIsAccepted(t *testing.T) {
 			withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
 				c.awaitHanging(leader)
 				c.lose(int64(offset), 1, 2, 3)
-				c.expectError(leader.AbortHanging(c.Context(), ordersPartition, p), broker.ErrCorruptLog)
+				c.expectError(leader.Transactions().AbortHanging(c.Context(), ordersPartition, p), broker.ErrCorruptLog)
 				_, err := leader.acceptGap(adminwire.GapRequest{})
 				c.check(err)
 				pass(2 * time.Second)
 				c.awaitHanging(leader)
-				c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
-				if entries := leader.Salvage().Entries; len(entries) != 1 || entries[0].Records != records {
+				c.check(leader.Transactions().AbortHanging(c.Context(), ordersPartition, p))
+				if entries := leader.Repair().Report().Entries; len(entries) != 1 || entries[0].Records != records {
 					c.Fatalf("salvage: %+v", entries)
 				}
 			})
@@ -404,8 +404,8 @@ func TestHangingTransactionIsAbortedAfterRetention(t *testing.T) {
 		withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
 			c.check(leader.store.AdvanceStart(c.Context(), leader.ordersLog().ID(), start))
 			c.awaitHanging(leader)
-			c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
-			if got := leader.Salvage().Entries; len(got) != entries {
+			c.check(leader.Transactions().AbortHanging(c.Context(), ordersPartition, p))
+			if got := leader.Repair().Report().Entries; len(got) != entries {
 				c.Fatalf("start %d: salvage has %+v", start, got)
 			}
 		})

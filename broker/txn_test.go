@@ -319,14 +319,14 @@ func TestForcedMarkerEndsOneTransactionAndFencesNobody(t *testing.T) {
 	withProducer(t, func(c *clusterRig, leader, coordinator *rigNode, older txn.Producer) {
 		p := initProducer(c.T, coordinator.Broker)
 		force := func(p txn.Producer, serial int32) error {
-			return leader.ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p, Serial: serial})
+			return leader.Transactions().ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p, Serial: serial})
 		}
 		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
 		c.check(endTransaction(c.T, coordinator.Broker, p, true))
 		c.check(leader.send(transactionalRecord(p, 1), inTransaction).result())
 		c.expectError(force(older, 9), broker.ErrInvalidProducerEpoch)
 		c.expectError(force(p, 0), txn.ErrCoordinatorFenced)
-		c.expectError(coordinator.ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p, Serial: 9}), broker.ErrNotLeader)
+		c.expectError(coordinator.Transactions().ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p, Serial: 9}), broker.ErrNotLeader)
 		c.check(force(txn.Producer{ID: 99}, 9))
 		c.expectBatches(leader.fetch(0, readCommitted), 0, 1)
 		c.check(force(txn.Producer{ID: p.ID, Epoch: p.Epoch + 5}, 9))

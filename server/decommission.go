@@ -16,7 +16,7 @@ func (s *Server) brokerIsEvacuated() bool {
 			return false
 		}
 	}
-	return !mayHoldOnlyCopy(s.broker.Salvage().Counts()) && len(s.broker.KeptFiles()) == 0
+	return !mayHoldOnlyCopy(s.broker.Repair().Report().Counts()) && len(s.broker.Repair().Salvage.Store.KeptFiles()) == 0
 }
 
 // mayHoldOnlyCopy is true for any salvage that is not known to be replayed.

@@ -34,7 +34,7 @@ func TestOlderCopyOfADiskStaysReplaceable(t *testing.T) {
 				if w := s.healthFacts().Withheld; len(w) != 1 || !w[0].Restored || w[0].Logs != 1 {
 					t.Errorf("status has %+v", w)
 				}
-				if lost := s.broker.LostLogs(); len(lost) > 0 {
+				if lost := s.broker.Repair().Lost.List(); len(lost) > 0 {
 					t.Errorf("accept-loss would replace %+v", lost)
 				}
 				fillTopic(t, s, topic, 2, 1)

@@ -30,7 +30,7 @@ func groupName(id string) string {
 }
 
 // watchedGroups is how far groups are behind, by their names.
-func (s *Server) watchedGroups() lag.Snapshot { return printableGroups(s.broker.Lag()) }
+func (s *Server) watchedGroups() lag.Snapshot { return printableGroups(s.broker.LagWatch().Snapshot()) }
 
 // printableGroups returns a copy with the groups' names in place of their ids.
 func printableGroups(snapshot lag.Snapshot) lag.Snapshot {

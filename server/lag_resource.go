@@ -37,7 +37,7 @@ func (s *Server) lagResource(ctx context.Context, question endpoint.Question) (a
 	var missing []clusterview.Missing
 	switch {
 	case question.Value("cluster") != "true":
-		snapshot = s.broker.Lag()
+		snapshot = s.broker.LagWatch().Snapshot()
 	case withPartitions:
 		snapshot, missing = s.view.LagDetail(ctx)
 	default:

@@ -158,7 +158,7 @@ func commitOffset(t testing.TB, admin *kadm.Client, group, topic string, partiti
 func awaitLag(t testing.TB, s *Server, group string, wanted func(*lag.TopicStanding) bool) *lag.TopicStanding {
 	t.Helper()
 	for deadline := time.After(patience); ; {
-		snapshot := s.broker.Lag()
+		snapshot := s.broker.LagWatch().Snapshot()
 		for _, g := range snapshot.Groups {
 			if g.Group == group && len(g.Topics) > 0 && wanted(&g.Topics[0]) {
 				return &g.Topics[0]

@@ -228,11 +228,11 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	defer cancel()
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().Committed()
-	look.queues = s.broker.ShareMetrics()
+	look.queues = s.broker.Queues().Metrics()
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
-	look.salvage, look.producers = s.broker.Salvage(), s.producers
+	look.salvage, look.producers = s.broker.Repair().Report(), s.producers
 	look.mirror, look.expiry = s.mirrors.Metrics(), s.expiryStatus()
 	look.zeroCopy, look.moves = &s.zeroCopy, s.engine.MoveCounters()
 	look.replication = s.broker.ReplicationMetrics()

@@ -60,7 +60,7 @@ func fallBehind(t *testing.T, s *Server) {
 	if _, err := admin.AlterShareGroupOffsets(t.Context(), "queue", kadm.Offsets{"orders": {0: {}}}); err != nil {
 		t.Fatal(err)
 	}
-	awaitLag(t, s, "queue", func(*lag.TopicStanding) bool { return len(s.broker.Queues()) > 0 })
+	awaitLag(t, s, "queue", func(*lag.TopicStanding) bool { return len(s.broker.CoordinatedQueues()) > 0 })
 	awaitLag(t, s, "idle", func(topic *lag.TopicStanding) bool { return topic.LossAt != nil })
 	awaitLag(t, s, "billing", func(topic *lag.TopicStanding) bool { return topic.Change != nil && topic.Drain != nil })
 }

@@ -50,7 +50,7 @@ func (c *queueCollector) Collect(out chan<- prometheus.Metric) {
 	if !c.server.started.Load() {
 		return
 	}
-	queues := slices.Clone(c.server.broker.Queues())
+	queues := slices.Clone(c.server.broker.CoordinatedQueues())
 	slices.SortStableFunc(queues, func(a, b *broker.Queue) int { return min(b.Members, 1) - min(a.Members, 1) })
 	for _, q := range queues[:min(len(queues), max(c.server.config.MetricTopicsMax, 0))] {
 		totals := map[string]int64{}

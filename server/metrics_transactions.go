@@ -11,7 +11,7 @@ import (
 type transactionSample struct{ open, oldestMillis, heldBytes, blockedMillis int64 }
 
 func sampleTransactions(ctx context.Context, b *broker.Broker) transactionSample {
-	s := transactionSample{heldBytes: b.TransactionMetrics().HeldBytes.Load(), blockedMillis: b.StableBlockedMillis()}
+	s := transactionSample{heldBytes: b.Transactions().Runtime.Metrics().HeldBytes.Load(), blockedMillis: b.StableBlockedMillis()}
 	_ = b.ListTransactions(ctx, txn.List{OpenOnly: true}, func(status txn.Status) { // unavailable coordinators are left out
 		s.open++
 		s.oldestMillis = max(s.oldestMillis, b.Now()-status.StartMillis)

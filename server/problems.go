@@ -24,7 +24,7 @@ func (s *Server) healthFacts() *health.Broker {
 		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable, CompactionBehind: logs.CleanBehind,
 		DiskWaitSeconds: int(diskWait(&logs).Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
-	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)
+	facts.Damage, facts.Withheld = s.broker.Repair().Damage.List(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)
 	facts.DiskSlow = diskWait(&logs) >= engine.SlowAfter && logs.SlowShards == 0
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.ConnectionsWait = s.descriptors.connectionsWait()
@@ -43,9 +43,9 @@ func (s *Server) healthFacts() *health.Broker {
 		}
 	}
 	facts.StalledFollowers, facts.SlowReplicas = s.broker.StalledFollowers(), s.broker.SlowReplicas()
-	hanging, complete := s.broker.HangingTransactions()
+	hanging, complete := s.broker.Transactions().Hanging()
 	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), adminwire.HangingMax)]
-	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
+	lost, salvaged := s.broker.Repair().Lost.List(), s.broker.Repair().Report()
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
 	facts.ReturnedLogs = s.broker.ReturnedLogs()
 	if logs.PoisonedLogs > 0 {
@@ -53,7 +53,7 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	facts.SalvageCauses = health.CausesOf(salvaged.Listing(s.broker.NodeID(), s.broker.Image()))
 	facts.Salvage, facts.SalvageLostIDs = salvaged.Counts(), salvaged.LostIDs()
-	for _, path := range s.broker.KeptFiles() {
+	for _, path := range s.broker.Repair().Salvage.Store.KeptFiles() {
 		if engine.IsInterruptedFile(path) {
 			facts.InterruptedFiles = append(facts.InterruptedFiles, path)
 		} else {

@@ -112,7 +112,7 @@ func (s *Server) partitionsResource(_ context.Context, question endpoint.Questio
 		usage, _ := topic.Usage(partition.ID)
 		answer.Partitions = append(answer.Partitions, partitionShape{
 			Partition: partition.ID, Leader: partition.Leader, LeaderEpoch: partition.LeaderEpoch, Replicas: partition.Replicas, ISR: partition.ISR,
-			StartOffset: s.broker.LogStart(topic, partition.ID, usage.Start), EndOffset: usage.HighWatermark, usageShape: shapeUsage(&usage),
+			StartOffset: s.broker.Tiers().LogStart(topic, partition.ID, usage.Start), EndOffset: usage.HighWatermark, usageShape: shapeUsage(&usage),
 		})
 	}
 	return &answer, nil

@@ -18,7 +18,7 @@ const tierPageTime = time.Second
 func (s *Server) tierResources() []endpoint.Resource {
 	return s.whenReady([]endpoint.Resource{{Name: "tier", Get: s.tierResource, Parameters: endpoint.ListParameters},
 		{Name: "tier-verify", Get: s.tierVerifyResource, Parameters: params.Texts("topic", "partition", "offset").Switches("warnings"), Costly: true},
-		{Name: "tier-held", Get: func(ctx context.Context, _ endpoint.Question) (any, error) { return s.broker.TierHeld(ctx) }, Costly: true}})
+		{Name: "tier-held", Get: func(ctx context.Context, _ endpoint.Question) (any, error) { return s.broker.Tiers().Held(ctx) }, Costly: true}})
 }
 
 // tierResource lists the partitions of tiered topics. A page holds whole topics.
@@ -33,7 +33,7 @@ func (s *Server) tierResource(ctx context.Context, question endpoint.Question) (
 		if topic.Name == question.After {
 			continue
 		}
-		page.Partitions = append(page.Partitions, s.broker.TierStatus(ctx, topic.Name)...)
+		page.Partitions = append(page.Partitions, s.broker.Tiers().Status(ctx, topic.Name)...)
 		if len(page.Partitions) >= question.Limit || time.Now().After(until) {
 			page.Next = topic.Name
 			break

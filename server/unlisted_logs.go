@@ -162,7 +162,7 @@ func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.
 		return unlisted.Response{}, fmt.Errorf("nodes %v hold metadata that may list these logs; keep or discard it first: see ringlog cluster status", held)
 	}
 	if r.Op == unlisted.OpAcceptLoss && r.Loss != nil {
-		loss, err := u.server.broker.AcceptLoss(ctx, *r.Loss)
+		loss, err := u.server.broker.Repair().Lost.Accept(ctx, *r.Loss)
 		return unlisted.Response{Loss: &loss}, err
 	}
 	var brokers []int32

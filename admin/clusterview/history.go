@@ -83,7 +83,7 @@ func (v *View) sample(source *Source, now time.Time) {
 		s.at = now.Truncate(sampleInterval)
 	}
 	var groups []entry[groupLag]
-	for _, total := range source.Broker.LagTotals() {
+	for _, total := range source.Broker.LagWatch().Totals() {
 		groups = append(groups, entry[groupLag]{keyOf(total.Group), groupLag{total.Records, total.Age.Seconds()}})
 	}
 	bytes, free := source.Disk()

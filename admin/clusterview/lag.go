@@ -60,7 +60,7 @@ type lagReport struct {
 }
 
 func (v *View) serveLag(_ context.Context, selection lagSelection) (lagReport, error) {
-	report := lagReport{v.broker().SelectLag(selection.keeps), map[int][]byte{}}
+	report := lagReport{v.broker().LagWatch().Select(selection.keeps), map[int][]byte{}}
 	selection.narrow(&report.Snapshot)
 	for i := range report.Groups {
 		if id := report.Groups[i].Group; !utf8.ValidString(id) {

@@ -138,7 +138,7 @@ func (v *View) localReplicas(topic *broker.Topic) iter.Seq[replicaReport] {
 			if !yield(replicaReport{
 				Replica:   Replica{b.NodeID(), frontiers.Start, frontiers.Next, frontiers.HighWatermark, usage.StoredBytes},
 				Partition: partition, Leads: topic.Partitions[i].Leader == b.NodeID(),
-				Start: b.LogStart(topic, partition, frontiers.Start), Rates: v.meters.rates(topic.ID, i),
+				Start: b.Tiers().LogStart(topic, partition, frontiers.Start), Rates: v.meters.rates(topic.ID, i),
 			}) {
 				return
 			}

@@ -48,7 +48,7 @@ func (c *Console) listDeadJobs(r *request, q *broker.Queue, sources *sourceScan,
 			continue
 		}
 		for more := true; more; {
-			list, err := c.Broker().DeadJobs(r.ctx, q.GroupID, broker.SharePartition{Topic: p.TopicID, Partition: p.Partition}, from)
+			list, err := c.Broker().Queues().DeadJobs(r.ctx, q.GroupID, broker.SharePartition{Topic: p.TopicID, Partition: p.Partition}, from)
 			if err != nil {
 				d.JobsError = cmp.Or(d.JobsError, err.Error())
 			}

@@ -14,7 +14,7 @@ func (r *request) QueueDeletionWarning() string {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, peerTimeout)
 	defer cancel()
-	q, err := r.console.Broker().DescribeQueue(ctx, id)
+	q, err := r.console.Broker().Queues().Describe(ctx, id)
 	if err != nil { // a consumer group has no jobs, and a broker that is down must not prevent a deletion
 		return ""
 	}

@@ -66,7 +66,7 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 	id := r.form.Get("group")
 	described, err := c.requireGroup(r, id)
 	if statusOf(err) == http.StatusNotFound { // lists of lagging groups include queues
-		if _, noQueue := c.Broker().DescribeQueue(r.ctx, id); noQueue == nil {
+		if _, noQueue := c.Broker().Queues().Describe(r.ctx, id); noQueue == nil {
 			return nil, moved(link("queue", "group", id))
 		}
 	}

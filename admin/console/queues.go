@@ -99,7 +99,7 @@ func (c *Console) queues(r *request) (*rowList[queueRow], error) {
 	calls.SetLimit(queuesAtOnce)
 	for i := range list.Rows {
 		calls.Go(func() error {
-			switch q, err := c.Broker().DescribeQueue(ctx, list.Rows[i].Group); {
+			switch q, err := c.Broker().Queues().Describe(ctx, list.Rows[i].Group); {
 			case errors.Is(err, group.ErrGroupNotFound):
 				list.Rows[i] = queueRow{} // deleted since the listing
 			case err != nil:
@@ -135,7 +135,7 @@ func (c *Console) jobsIn(r *request, topic string) *queueadmin.TopicJobs {
 	calls.SetLimit(queuesAtOnce)
 	for i, id := range ids {
 		calls.Go(func() error {
-			if q, err := c.Broker().DescribeQueue(ctx, id); err == nil {
+			if q, err := c.Broker().Queues().Describe(ctx, id); err == nil {
 				rows[i], _ = newQueueRow(q, func(name string) bool { return name == topic })
 			}
 			return nil
@@ -183,7 +183,7 @@ func (c *Console) requireQueue(r *request) (*broker.Queue, error) {
 	if err := r.require(meta.OpDescribe, meta.ACLGroup, id); err != nil {
 		return nil, err
 	}
-	q, err := c.Broker().DescribeQueue(r.ctx, id)
+	q, err := c.Broker().Queues().Describe(r.ctx, id)
 	if errors.Is(err, group.ErrGroupNotFound) {
 		return nil, notFound("there is no queue %q", printable(id))
 	}

@@ -36,7 +36,7 @@ func (c *Console) addJobs(r *request, topic *meta.Topic, d *recordDetail) {
 		}
 		showsReason := r.Allows(meta.OpRead, meta.ACLGroup, g.Group)
 		calls.Go(func() error {
-			job, err := c.Broker().JobState(ctx, g.Group, broker.SharePartition{Topic: topic.ID, Partition: d.Record.Partition}, d.Record.Offset)
+			job, err := c.Broker().Queues().JobState(ctx, g.Group, broker.SharePartition{Topic: topic.ID, Partition: d.Record.Partition}, d.Record.Offset)
 			if err != nil {
 				job = share.Job{State: share.JobUnknown}
 			}

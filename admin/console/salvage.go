@@ -42,5 +42,5 @@ func (c *Console) salvage(r *request) (*salvagePage, error) {
 
 func (c *Console) serveSalvage(context.Context, struct{}) (adminwire.SalvageListing, error) {
 	b := c.Broker()
-	return b.Salvage().Listing(b.NodeID(), b.Image()), nil
+	return b.Repair().Report().Listing(b.NodeID(), b.Image()), nil
 }

@@ -318,7 +318,7 @@ func (r *scanResult) remaining(backward bool, floor int64) int64 {
 }
 
 func appendTimes(ctx context.Context, b *broker.Broker, topic *broker.Topic, partition int32, offset int64) [2]int64 {
-	log, _ := b.Status(ctx, topic, partition) // without it the times stay unknown
+	log, _ := b.Tiers().LogStatus(ctx, topic, partition) // without it the times stay unknown
 	for _, segment := range log.Segments {
 		if segment.BaseOffset <= offset && offset < segment.NextOffset {
 			return [2]int64{segment.CreatedMillis, segment.AppendedMillis}

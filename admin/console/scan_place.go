@@ -45,7 +45,7 @@ func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Top
 		return err
 	}
 	usage, _ := topic.Usage(r.Partition)
-	start, byTime := min(b.LogStart(topic, r.Partition, usage.Start), readable), end
+	start, byTime := min(b.Tiers().LogStart(topic, r.Partition, usage.Start), readable), end
 	wanted := end
 	if fixedEnd > 0 {
 		wanted = min(max(fixedEnd, start), end)

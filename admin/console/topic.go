@@ -63,7 +63,7 @@ func (c *Console) topic(r *request) (*topicDetail, error) {
 	)
 	gather(&calls, r, &usage, c.View.Topics)
 	gather(&calls, r, &logs, c.partitionsOf(topic.Name))
-	calls.Go(func() { tiered = c.Broker().TierStatus(r.ctx, topic.Name) })
+	calls.Go(func() { tiered = c.Broker().Tiers().Status(r.ctx, topic.Name) })
 	calls.Go(func() { d.Groups = c.groupsOfTopic(r, topic.Name) })
 	window, err := c.window(r)
 	if err == nil {

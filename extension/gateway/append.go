@@ -121,7 +121,7 @@ func (a *appending) add(topic *broker.Topic, w *extension.Write) error {
 	if err := topic.CheckWritable(); err != nil {
 		return err
 	}
-	if a.security.Enforcing() && a.g.Broker.GuardsLetters(topic.Topic) {
+	if a.security.Enforcing() && a.g.Broker.Queues().GuardsLetters(topic.Topic) {
 		for i := range w.Records {
 			if err := deadletter.AuthorizeHeaders(w.Records[i].Headers, a.security.CheckLetter); err != nil {
 				return err

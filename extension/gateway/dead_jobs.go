@@ -51,7 +51,7 @@ func (g *Gateway) adoptAll() {
 }
 
 func (g *Gateway) adoptLetters(ctx context.Context, groupID string) error {
-	q, err := g.Broker.DescribeQueue(ctx, groupID)
+	q, err := g.Broker.Queues().Describe(ctx, groupID)
 	if err != nil {
 		return err
 	}
@@ -99,6 +99,6 @@ func (c *letterCluster) redriveKept(ctx context.Context, sources []share.Source)
 
 // DeadJobs implements redrive.Keeper.
 func (c *letterCluster) DeadJobs(ctx context.Context, topic string, partition int32, from int64) (list share.DeadList, retry bool, err error) {
-	list, err = c.g.Broker.DeadJobs(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, from)
+	list, err = c.g.Broker.Queues().DeadJobs(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, from)
 	return list, false, err
 }

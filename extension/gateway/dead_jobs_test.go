@@ -46,7 +46,7 @@ func TestEarlierLettersAreAdoptedWithoutTheLagMonitor(t *testing.T) {
 		expectLater := func(listed string, queues int) {
 			t.Helper()
 			<-time.After(10 * time.Minute) // the queue also leaves its leader's memory
-			list, err := b.DeadJobs(ctx, "g", broker.SharePartition{Topic: orders.ID}, 0)
+			list, err := b.Queues().DeadJobs(ctx, "g", broker.SharePartition{Topic: orders.ID}, 0)
 			mustSucceed(t, err)
 			if unlisted := b.QueuesWithUnlistedJobs(ctx); fmt.Sprint(list.Ranges) != listed || len(unlisted) != queues {
 				t.Errorf("the list is %v, and %q have unlisted jobs", list.Ranges, unlisted)

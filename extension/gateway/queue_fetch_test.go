@@ -66,7 +66,7 @@ func TestCallbackThatDoesNotReturnCostsOnlyTheJobInHand(t *testing.T) {
 				h.Errorf("got %q after %v of simulated time", got, waited)
 			}
 			topic, _ := h.g.Broker.Image().Topic("t")
-			dead, err := h.g.Broker.DeadJobs(h.ctx, "g", broker.SharePartition{Topic: topic.ID}, 0)
+			dead, err := h.g.Broker.Queues().DeadJobs(h.ctx, "g", broker.SharePartition{Topic: topic.ID}, 0)
 			mustSucceed(h.T, err)
 			if want := "[{1 1 2 exhausted " + row.reason + " 0}]"; fmt.Sprint(dead.Ranges) != want {
 				h.Errorf("the dead jobs are %v, want %s", dead.Ranges, want)

@@ -76,7 +76,7 @@ func (t *leases) take(b *broker.Broker, key leaseKey) (*lease, error) {
 		}
 		t.closeLocked(t.idle[0])
 	}
-	session, err := b.OpenShareSession(key.Group)
+	session, err := b.Queues().OpenSession(key.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func TestLeasesFollowTheirLocks(t *testing.T) {
 			t.Helper()
 			states, err := broker.AskGroup[*group.ShareStates](ctx, b, "g", &group.ListShareStates{GroupID: "g"})
 			mustSucceed(t, err)
-			if got := b.ShareMetrics().Sessions; got != sessions || states.Members != members {
+			if got := b.Queues().Metrics().Sessions; got != sessions || states.Members != members {
 				t.Errorf("%s: %d sessions and %d members, want %d and %d", when, got, states.Members, sessions, members)
 			}
 		}

@@ -76,7 +76,7 @@ func (o *Operator) redriveLetters(ctx context.Context, c *letterCluster, sources
 
 // queueReads returns a function that reports whether the queue reads a topic, or may do so. It describes the queue once.
 func (c *letterCluster) queueReads(ctx context.Context) func(topic string) bool {
-	describe := sync.OnceValues(func() (*broker.Queue, error) { return c.g.Broker.DescribeQueue(ctx, c.job.Group) })
+	describe := sync.OnceValues(func() (*broker.Queue, error) { return c.g.Broker.Queues().Describe(ctx, c.job.Group) })
 	return func(topic string) bool {
 		queue, err := describe()
 		if err != nil {
@@ -123,7 +123,7 @@ func redriveFailure(job *redrive.Job, err error) error {
 
 // deadLetterTopic returns nil without an error for a queue that keeps its dead jobs and has no such topic.
 func (o *Operator) deadLetterTopic(ctx context.Context, groupID string) (*broker.Topic, error) {
-	queue, err := o.g.Broker.DescribeQueue(ctx, groupID)
+	queue, err := o.g.Broker.Queues().Describe(ctx, groupID)
 	switch {
 	case errors.Is(err, group.ErrGroupNotFound):
 		return nil, fail(extension.ErrNotFound, "there is no queue %.256q", groupID)
@@ -254,7 +254,7 @@ func (c *letterCluster) Source(_ context.Context, topic string, _ int32) (id str
 
 // Revive is not retried: on release 6d14751, a second attempt would deliver the records again.
 func (c *letterCluster) Revive(ctx context.Context, topic string, partition int32, request share.Redrive) (result share.Redriven, retry bool, err error) {
-	result, err = c.g.Broker.RedriveWith(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, request)
+	result, err = c.g.Broker.Queues().Redrive(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, request)
 	return result, false, err
 }
 

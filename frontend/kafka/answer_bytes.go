@@ -37,7 +37,7 @@ var answerBytes = map[kmsg.Key]func(c *call) int64{
 		return int64(len(asked.Topics))*topicAnswerBytes + int64(partitions)*partitionAnswerBytes
 	},
 	kmsg.ListTransactions: func(c *call) int64 {
-		return c.session.protocol.broker.TransactionMetrics().HeldBytes.Load()
+		return c.session.protocol.broker.Transactions().Runtime.Metrics().HeldBytes.Load()
 	},
 	kmsg.DescribeConfigs: func(c *call) (total int64) {
 		for _, resource := range c.body.(*kmsg.DescribeConfigsRequest).Resources {

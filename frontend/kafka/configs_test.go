@@ -351,7 +351,7 @@ func TestAlteredConfigsHoldAtOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		status, err := h.broker.Status(h.context(), topic, 0)
+		status, err := h.broker.Tiers().LogStatus(h.context(), topic, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

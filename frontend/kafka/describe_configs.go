@@ -122,7 +122,7 @@ func describeGroupConfigs(ctx context.Context, b *broker.Broker, groupID string,
 	keys := slices.DeleteFunc(slices.Clone(meta.GroupConfigKeys()), func(key *meta.ConfigKey) bool { return !wanted(key.Name) })
 	defaults := meta.QueueDefaultsKafka
 	if slices.ContainsFunc(keys, meta.DependsOnQueueDefaults) {
-		if defaults, err = b.QueueDefaults(ctx, groupID); err != nil {
+		if defaults, err = b.Queues().QueueDefaults(ctx, groupID); err != nil {
 			return nil, err
 		}
 	}

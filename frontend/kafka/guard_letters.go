@@ -23,7 +23,7 @@ func (c *call) authorizeCopies(ctx context.Context, change *meta.ConfigAlteratio
 	if s.ReadsEveryTopic() {
 		return nil
 	}
-	queue, err := b.DescribeQueue(ctx, change.Group)
+	queue, err := b.Queues().Describe(ctx, change.Group)
 	if errors.Is(err, group.ErrGroupNotFound) {
 		return nil
 	} else if err != nil {

@@ -114,7 +114,7 @@ func (c *call) listOffset(ctx context.Context, request *kmsg.ListOffsetsRequest,
 	}
 	p.Offset, p.Timestamp, p.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
 	if offset, timestamp, ok := retentiontag.Request(&asked.UnknownTags); ok {
-		if status, err := c.session.protocol.broker.Status(ctx, topic, asked.Partition); err == nil {
+		if status, err := c.session.protocol.broker.Tiers().LogStatus(ctx, topic, asked.Partition); err == nil {
 			retentiontag.SetResponse(&p.UnknownTags, topic.RetainedSince(&status, offset, timestamp))
 		}
 	}

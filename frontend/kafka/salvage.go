@@ -71,7 +71,7 @@ func serveSalvageTag(c *call, request, response *kmsg.Tags, mayChange bool) {
 
 func (c *call) serveSalvage(q adminwire.SalvageRequest, r *adminwire.SalvageResponse) (batches []byte, err error) {
 	b, s := c.session.protocol.broker, c.access()
-	report, image := b.Salvage(), b.Image()
+	report, image := b.Repair().Report(), b.Image()
 	if q.Op == adminwire.SalvageList {
 		r.SalvageListing = report.Listing(b.NodeID(), image).Visible(func(topic string) bool { return s.Allows(meta.OpDescribe, meta.ACLTopic, topic) },
 			s.Allows(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName))
@@ -95,7 +95,7 @@ func (c *call) serveSalvage(q adminwire.SalvageRequest, r *adminwire.SalvageResp
 			batches, err = c.readSalvage(q, &r.Page)
 		}
 		if err == nil && topic != nil {
-			err = cmp.Or(b.AwaitCopySources(c.session.ctx, topic, entry.Partition, [][]byte{batches}), check(meta.OpRead))
+			err = cmp.Or(b.Queues().AwaitCopySources(c.session.ctx, topic, entry.Partition, [][]byte{batches}), check(meta.OpRead))
 		}
 	case adminwire.SalvageCheckReplay:
 		if err = cmp.Or(check(meta.OpRead), check(meta.OpWrite)); err == nil {
@@ -103,11 +103,11 @@ func (c *call) serveSalvage(q adminwire.SalvageRequest, r *adminwire.SalvageResp
 		}
 	case adminwire.SalvageMarkReplayed:
 		if err = cmp.Or(check(meta.OpRead), check(meta.OpWrite)); err == nil {
-			err = b.MarkSalvageReplayed(q.ID, administers || s.Allows(meta.OpDelete, meta.ACLTopic, topic.Name))
+			err = b.Repair().Salvage.Store.MarkReplayed(q.ID, administers || s.Allows(meta.OpDelete, meta.ACLTopic, topic.Name))
 		}
 	case adminwire.SalvageDrop:
 		if err = check(meta.OpDelete); err == nil {
-			err = b.DropSalvage(q.ID)
+			err = b.Repair().Drop(q.ID)
 		}
 	default:
 		err = fmt.Errorf("%w: unknown salvage operation %.32q", errInvalidRequest, q.Op)
@@ -124,7 +124,7 @@ func (c *call) serveSalvage(q adminwire.SalvageRequest, r *adminwire.SalvageResp
 
 func (c *call) readSalvage(q adminwire.SalvageRequest, described *adminwire.SalvagePage) ([]byte, error) {
 	s := c.access()
-	page, err := c.session.protocol.broker.ReadSalvage(q.ID, q.Offset, s.FetchBytesMax(c.clientID, salvagePageBytes))
+	page, err := c.session.protocol.broker.Repair().Salvage.Store.Read(q.ID, q.Offset, s.FetchBytesMax(c.clientID, salvagePageBytes))
 	if err != nil {
 		return nil, err
 	}

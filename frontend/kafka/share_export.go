@@ -20,7 +20,7 @@ func (c *call) exportQueue(ctx context.Context, request *kmsg.Tags, one *kmsg.De
 		return
 	}
 	mayRead := func(topic string) bool { return c.access().Allows(meta.OpRead, meta.ACLTopic, topic) }
-	exported, err := c.session.protocol.broker.ExportQueue(ctx, one.GroupID, mayRead)
+	exported, err := c.session.protocol.broker.Queues().Export(ctx, one.GroupID, mayRead)
 	if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err != nil {
 		one.Topics = nil
 	}

@@ -27,7 +27,7 @@ func describeShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.Describ
 	overlap.Each(len(groups), overlap.Reads, func(i int) {
 		g := groups[i]
 		one := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
-		queue, err := c.session.protocol.broker.DescribeQueue(ctx, g.GroupID)
+		queue, err := c.session.protocol.broker.Queues().Describe(ctx, g.GroupID)
 		if errors.Is(err, group.ErrGroupNotFound) {
 			queue, err = new(broker.Queue), nil
 			if c.session.protocol.broker.Image().Finalized(meta.FeatureQueueDefaults) {

@@ -57,10 +57,10 @@ func (c *call) redrive(ctx context.Context, asked *kmsg.AlterShareGroupOffsetsRe
 func redriveOrList(ctx context.Context, b *broker.Broker, groupID string, topic meta.TopicID, r queuetag.Redrive) (queuetag.Redriven, error) {
 	id := broker.SharePartition{Topic: topic, Partition: r.Partition}
 	if r.ListFrom != nil {
-		list, err := b.DeadJobs(ctx, groupID, id, *r.ListFrom)
+		list, err := b.Queues().DeadJobs(ctx, groupID, id, *r.ListFrom)
 		return queuetag.Redriven{List: &list}, err
 	}
-	done, err := b.RedriveWith(ctx, groupID, id,
+	done, err := b.Queues().Redrive(ctx, groupID, id,
 		share.Redrive{Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step,
 			EarlierTopic: r.EarlierTopic})
 	return queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked, Skipped: done.Skipped}, err

@@ -78,7 +78,7 @@ func (t *shareSessions) open(owner *session, key shareKey) (*shareSession, error
 		oldest.Close()
 	}
 	if s == nil {
-		opened, err := owner.protocol.broker.OpenShareSession(key.group)
+		opened, err := owner.protocol.broker.Queues().OpenSession(key.group)
 		if err != nil {
 			return nil, err
 		}

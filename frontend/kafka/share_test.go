@@ -124,8 +124,8 @@ func TestShareSessionErrors(t *testing.T) {
 	for p := range int32(2 * shareUnknownPartitionsMax) {
 		unknown.Topics[0].Partitions = append(unknown.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
 	}
-	if s.expect("too many partitions", fetch(unknown).ErrorCode, kerr.InvalidRequest); s.broker.ShareMetrics().Sessions != 1 {
-		t.Fatalf("%+v", s.broker.ShareMetrics())
+	if s.expect("too many partitions", fetch(unknown).ErrorCode, kerr.InvalidRequest); s.broker.Queues().Metrics().Sessions != 1 {
+		t.Fatalf("%+v", s.broker.Queues().Metrics())
 	}
 }
 
@@ -135,7 +135,7 @@ func TestClosedConnectionReleasesItsLocks(t *testing.T) {
 	s.acquire(other, s.fetchRequest(2, "a", 0), 0, 3, 1)
 	other.session.Closed(net.ErrClosed)
 	s.acquire(s.client, s.fetchRequest(2, "b", 0), 0, 3, 2)
-	if got := s.broker.ShareMetrics(); got.Expired != 0 || got.Sessions != 1 {
+	if got := s.broker.Queues().Metrics(); got.Expired != 0 || got.Sessions != 1 {
 		t.Fatalf("%+v", got)
 	}
 }
@@ -177,7 +177,7 @@ func TestOneConnectionCannotTakeAllShareSessions(t *testing.T) {
 	}
 	s.expect("newest session", fetch('z', 1), nil)
 	s.expect("oldest session", fetch('a', 1), kerr.ShareSessionNotFound)
-	if got := s.broker.ShareMetrics().Sessions; got != shareSessionsPerConnection {
+	if got := s.broker.Queues().Metrics().Sessions; got != shareSessionsPerConnection {
 		t.Fatalf("%d sessions", got)
 	}
 }

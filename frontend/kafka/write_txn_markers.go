@@ -17,10 +17,10 @@ import (
 func writeTxnMarkers(ctx context.Context, c *call, request *kmsg.WriteTxnMarkersRequest, response *kmsg.WriteTxnMarkersResponse) {
 	b, onlyHanging := c.session.protocol.broker, false
 	request.UnknownTags.Each(func(tag uint32, _ []byte) { onlyHanging = onlyHanging || tag == adminwire.OnlyHangingTag })
-	end := b.ForceMarker
+	end := b.Transactions().ForceMarker
 	if onlyHanging {
 		end = func(ctx context.Context, p txn.Partition, marker txn.Marker) error {
-			return b.AbortHanging(ctx, p, marker.Producer)
+			return b.Transactions().AbortHanging(ctx, p, marker.Producer)
 		}
 	}
 	for _, m := range request.Markers {

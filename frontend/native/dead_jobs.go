@@ -19,7 +19,7 @@ import (
 const deadEntryBytes = 256
 
 func (c *call) countDead(ctx context.Context, request *wire.CountDead) (wire.Message, error) {
-	queue, err := c.broker.DescribeQueue(ctx, request.Group)
+	queue, err := c.broker.Queues().Describe(ctx, request.Group)
 	if errors.Is(err, group.ErrGroupNotFound) {
 		return &wire.DeadCounts{}, nil
 	}
@@ -49,7 +49,7 @@ func (c *call) listDead(ctx context.Context, request *wire.ListDead) (wire.Messa
 	if err != nil {
 		return nil, err
 	}
-	list, err := c.broker.DeadJobs(ctx, request.Group, id, request.From)
+	list, err := c.broker.Queues().DeadJobs(ctx, request.Group, id, request.From)
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +73,6 @@ func (c *call) redrive(ctx context.Context, request *wire.Redrive) (wire.Message
 	if image := c.broker.Image(); !image.Finalized(meta.FeatureDeadJobs) {
 		return nil, fmt.Errorf("%w: %s", wire.CodeUnsupported, image.Explain(meta.FeatureDeadJobs))
 	}
-	result, err := c.broker.RedriveWith(ctx, request.Group, id, share.Redrive{Offsets: request.Offsets, Kept: true, Run: request.Run, Step: request.Step})
+	result, err := c.broker.Queues().Redrive(ctx, request.Group, id, share.Redrive{Offsets: request.Offsets, Kept: true, Run: request.Run, Step: request.Step})
 	return &wire.Redriven{Handled: int32(result.Handled), Revived: int32(result.Revived), Removed: result.Expired, Skipped: result.Skipped}, err
 }

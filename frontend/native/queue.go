@@ -40,7 +40,7 @@ func (q *queueLocks) open(b *broker.Broker, groupID string) (_ *broker.ShareSess
 		return nil, wire.CodeUnavailable
 	case q.session == nil:
 		q.group = groupID
-		q.session, err = b.OpenShareSession(groupID)
+		q.session, err = b.Queues().OpenSession(groupID)
 	case q.group != groupID:
 		return nil, fmt.Errorf("%w: this connection already serves queue %q", wire.CodeInvalidRequest, q.group)
 	}

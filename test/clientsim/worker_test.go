@@ -42,7 +42,7 @@ func (w *world) deadJobs() func(partition int32, offset int64) bool {
 	for number := range int32(len(topic.Partitions)) {
 		leader, _ := w.cluster.leaderOf(eventsTopic, number)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		list, _ := leader.DeadJobs(ctx, queueGroup, broker.SharePartition{Topic: topic.ID, Partition: number}, 0) // empty until the queue exists
+		list, _ := leader.Queues().DeadJobs(ctx, queueGroup, broker.SharePartition{Topic: topic.ID, Partition: number}, 0) // empty until the queue exists
 		cancel()
 		for _, dead := range list.Ranges {
 			ranges[number] = append(ranges[number], [2]int64{dead.First, dead.Last})

@@ -7,10 +7,11 @@ import (
 	"strings"
 )
 
-// consoleReads are the methods of the broker, and the requests of package group, that the console may use.
+// consoleReads are the methods of the broker and of its parts, and the requests of package group, that the console may use.
 var consoleReads = strings.Fields(`
-	AwaitCurrent AwaitIndex BackgroundPace Blocker CopySourcesIndex DeadJobs Defaults DescribeQueue Image JobState ListClients ListOffset ListStableOffset ListTransactions LogStart NewFetch NodeID Quorum Salvage ShareConfirmation
-	StartFetchOffsets Status TierStatus Topic TopicByID Version
+	AwaitCurrent AwaitIndex BackgroundPace Blocker CopySourcesIndex Defaults Image ListClients ListOffset ListStableOffset ListTransactions NewFetch NodeID Queues Quorum Repair ShareConfirmation
+	StartFetchOffsets Tiers Topic TopicByID Version
+	queue.DeadJobs queue.Describe queue.JobState repairer.Report tiering.LogStart tiering.LogStatus tiering.Status
 	Describe DescribeConsumerGroup DescribeStreamsGroup List OffsetFetchGroup`)
 
 // checkConsole keeps the console from changing anything except through the gateway.
@@ -25,8 +26,12 @@ func checkConsole(t *Tree) (findings []Finding) {
 			used := ""
 			switch node := node.(type) {
 			case *ast.SelectorExpr:
-				if typeName(node.X) == t.Module+"/broker.Broker" {
+				receiver := typeName(node.X)
+				part, inBroker := strings.CutPrefix(receiver, t.Module+"/broker/internal/")
+				if receiver == t.Module+"/broker.Broker" {
 					used = node.Sel.Name
+				} else if inBroker && strings.HasSuffix(part, ".Service") {
+					used = strings.TrimSuffix(part, "Service") + node.Sel.Name
 				}
 			case *ast.CompositeLit:
 				if name, ok := strings.CutPrefix(typeName(node), t.Module+"/group."); ok {

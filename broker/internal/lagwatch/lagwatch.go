@@ -64,7 +64,7 @@ type peerCalls struct {
 // them records:
 //
 //	coordinators ──committed offsets──▶ look ──▶ lag.Monitor ──events──▶ log
-//	logs: bounds, bytes, one record ──────▲             └──snapshot──▶ metrics, Broker.Lag
+//	logs: bounds, bytes, one record ──────▲             └──snapshot──▶ metrics, console
 //
 // One goroutine does it, with pauses: a round over many groups takes longer than the interval, and nobody else waits
 // for it. Topics in which neither the group's offsets nor the logs have changed are not observed again.
@@ -167,7 +167,7 @@ func (w *Watch) run() {
 	}
 }
 
-// Snapshot implements Broker.Lag.
+// Snapshot returns how far the groups that this broker coordinates were behind when it last looked.
 func (w *Watch) Snapshot() lag.Snapshot {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -318,7 +318,7 @@ func lossAt(at time.Time) string {
 	return at.UTC().Format(time.RFC3339)
 }
 
-// Select implements Broker.SelectLag.
+// Select is Snapshot for some groups; see lag.Monitor.Select.
 func (w *Watch) Select(keep func(group string, reads func(topic string) bool) bool) lag.Snapshot {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -327,7 +327,7 @@ func (w *Watch) Select(keep func(group string, reads func(topic string) bool) bo
 	return snapshot
 }
 
-// Totals implements Broker.LagTotals.
+// Totals returns the total lag of each group that this broker coordinates.
 func (w *Watch) Totals() []lag.Total {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -57,8 +57,11 @@ type Node struct {
 	Closing    context.Context
 	Background sync.WaitGroup
 
-	table Table
+	Reader
 }
+
+// Reader is the part of Node that package broker offers to its callers: it reads the view.
+type Reader struct{ table Table }
 
 // Init publishes an empty image and returns the write side of the view.
 func (n *Node) Init(defaults *meta.Defaults) *Table {

@@ -51,11 +51,11 @@ func (t *Table) Get(topic *meta.Topic) (*Topic, bool) {
 func (t *Table) Put(topic *Topic)         { t.entries.Store(topic.Topic, topic) }
 func (t *Table) Remove(topic *meta.Topic) { t.entries.Delete(topic) }
 
-// Image returns the metadata of the view.
-func (n *Node) Image() *meta.Image { return n.table.view.Load().image }
+// Image returns the metadata of the view: the cluster as far as this broker has applied it.
+func (r *Reader) Image() *meta.Image { return r.table.view.Load().image }
 
-// Defaults returns the settings that hold where a topic sets none.
-func (n *Node) Defaults() *meta.Defaults { return n.table.view.Load().defaults }
+// Defaults returns the settings that hold where a topic sets none, including those set dynamically on this broker.
+func (r *Reader) Defaults() *meta.Defaults { return r.table.view.Load().defaults }
 
 // View returns Image and Defaults of the same view.
 func (n *Node) View() (*meta.Image, *meta.Defaults) {
@@ -64,40 +64,41 @@ func (n *Node) View() (*meta.Image, *meta.Defaults) {
 }
 
 // WatchImage returns the current image and a channel that is closed when a newer one replaces it.
-func (n *Node) WatchImage() (*meta.Image, <-chan struct{}) {
-	view := n.table.view.Load()
+func (r *Reader) WatchImage() (*meta.Image, <-chan struct{}) {
+	view := r.table.view.Load()
 	return view.image, view.replaced
 }
 
-// Topic finds a topic by name, without allocating.
-func (n *Node) Topic(name []byte) (*Topic, error) {
+// Topic returns the topic of that name, or ErrUnknownTopic. name may be part of a request: it is not kept, and the call
+// does not allocate.
+func (r *Reader) Topic(name []byte) (*Topic, error) {
 	for {
-		view := n.table.view.Load()
+		view := r.table.view.Load()
 		found, ok := view.image.TopicOfBytes(name)
 		if !ok {
 			return nil, ErrUnknownTopic
 		}
-		if topic, ok := n.table.Get(found); ok {
+		if topic, ok := r.table.Get(found); ok {
 			return topic, nil
 		}
-		if n.table.view.Load() == view { // an entry leaves only after its view
+		if r.table.view.Load() == view { // an entry leaves only after its view
 			return nil, fmt.Errorf("%w: metadata for %s is not applied yet", ErrNotLeader, name)
 		}
 	}
 }
 
-// TopicByID finds a topic by id, without allocating.
-func (n *Node) TopicByID(id meta.TopicID) (*Topic, error) {
+// TopicByID returns the topic with that id, or ErrUnknownTopicID. The call does not allocate.
+func (r *Reader) TopicByID(id meta.TopicID) (*Topic, error) {
 	for {
-		view := n.table.view.Load()
+		view := r.table.view.Load()
 		found, ok := view.image.TopicByID(id)
 		if !ok {
 			return nil, ErrUnknownTopicID
 		}
-		if topic, ok := n.table.Get(found); ok {
+		if topic, ok := r.table.Get(found); ok {
 			return topic, nil
 		}
-		if n.table.view.Load() == view {
+		if r.table.view.Load() == view {
 			return nil, fmt.Errorf("%w: metadata for %s is not applied yet", ErrNotLeader, found.Name)
 		}
 	}

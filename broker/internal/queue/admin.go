@@ -91,7 +91,7 @@ func (s *Service) ShareStates(ctx context.Context, groupID string) (stored group
 	return response.ShareStates, err
 }
 
-// Describe implements Broker.DescribeQueue.
+// Describe describes a share group by asking its coordinator and the leaders of its partitions.
 func (s *Service) Describe(ctx context.Context, groupID string) (*Description, error) {
 	stored, err := s.ShareStates(ctx, groupID)
 	if err != nil {
@@ -312,7 +312,8 @@ type redriveResponse struct {
 	NoGroup bool
 }
 
-// Redrive implements Broker.RedriveWith.
+// Redrive makes finished offsets, in ascending order, available to a share group again, and returns when that is
+// durable. After an error it may have taken effect. With Once it is safe to repeat.
 func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
 	if redrive.Adopt != nil && !s.Image().Finalized(meta.FeatureDeadList) {
 		return share.Redriven{}, fmt.Errorf("%w: %s", group.ErrInvalidRequest, s.Image().Explain(meta.FeatureDeadList))
@@ -420,7 +421,8 @@ func (p *PartitionStatus) Finished() int64 {
 	return max(p.End-p.Start-p.Lag, 0)
 }
 
-// Export implements Broker.ExportQueue.
+// Export returns the stored progress of a share group for a mirror. It leaves out the dead jobs of the
+// topics that the user may not read.
 func (s *Service) Export(ctx context.Context, groupID string, mayRead func(topic string) bool) (map[meta.TopicID]queuetag.Exported, error) {
 	stored, err := s.ShareStates(ctx, groupID)
 	if err != nil {

@@ -74,7 +74,7 @@ func (s *Service) proposeCopySources(ctx context.Context, target *meta.Topic, mi
 	return s.AwaitIndex(ctx, result.(meta.Applied).Index)
 }
 
-// GuardsLetters implements Broker.GuardsLetters.
+// GuardsLetters reports whether the letters that clients write to a topic need authorization.
 func (s *Service) GuardsLetters(topic *meta.Topic) bool {
 	return s.recordsCopySources() && s.mayHoldLetters(topic.Name)
 }
@@ -127,7 +127,8 @@ func (s *Service) GuardsCopies(topic *node.Topic) bool {
 	return topic.TakesLetters() || exists && current != topic.Topic && current.TakesDeadLetters()
 }
 
-// AwaitCopySources implements Broker.AwaitCopySources.
+// AwaitCopySources returns nil once this broker's metadata lists the sources of the dead letters in batches of a
+// partition, or a retriable error after a short wait. The caller then authorizes the reader. Broker's Fetch calls it itself.
 func (s *Service) AwaitCopySources(ctx context.Context, topic *node.Topic, partition int32, batches [][]byte) error {
 	if !s.GuardsCopies(topic) {
 		return nil

@@ -78,13 +78,15 @@ type deadJobsResponse struct {
 	Job share.Job `json:",omitzero"`
 }
 
-// DeadJobs implements Broker.DeadJobs.
+// DeadJobs lists the dead jobs that a share group keeps in a partition, from an offset on. The caller must have
+// checked that the user may read the topic.
 func (s *Service) DeadJobs(ctx context.Context, groupID string, id SharePartition, from int64) (share.DeadList, error) {
 	response, err := s.askAboutJobs(ctx, groupID, id, deadJobsRequest{From: max(from, 0)})
 	return response.DeadList, err
 }
 
-// JobState implements Broker.JobState.
+// JobState describes what a share group has done with one record. The caller must have checked that the user may read
+// the topic.
 func (s *Service) JobState(ctx context.Context, groupID string, id SharePartition, offset int64) (share.Job, error) {
 	response, err := s.askAboutJobs(ctx, groupID, id, deadJobsRequest{From: offset, One: true})
 	return response.Job, err

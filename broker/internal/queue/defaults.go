@@ -40,7 +40,8 @@ func (s *Service) serveShareDefaults(ctx context.Context, groupID []byte) (meta.
 	return s.host.QueueDefaults(ctx, string(groupID))
 }
 
-// QueueDefaults implements Broker.QueueDefaults.
+// QueueDefaults returns the defaults of a share group, or Kafka's for any other id. It waits for the group's
+// coordinator until ctx ends.
 func (s *Service) QueueDefaults(ctx context.Context, groupID string) (meta.QueueDefaults, error) {
 	image := s.Image()
 	if _, exists := image.Topic(meta.OffsetsTopic); !exists || !image.Finalized(meta.FeatureQueueDefaults) {

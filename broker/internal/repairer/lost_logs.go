@@ -110,7 +110,7 @@ func IsLoss(err error) bool {
 		!errors.Is(err, engine.ErrDiskOffline) && !errors.Is(err, engine.ErrNewerFormat)
 }
 
-// List implements Broker.LostLogs.
+// List returns the logs of this broker that are missing or corrupt, and that no leader can fill again. It does no I/O.
 func (l *LostLogs) List() (lost []adminwire.LostLog) {
 	if l.host.OfflineLogs() == 0 {
 		return nil
@@ -305,7 +305,8 @@ func (log *lostLog) describeRemains() lostlogs.Remains {
 	return described
 }
 
-// Accept implements Broker.AcceptLoss.
+// Accept lists the partitions whose last log is missing or corrupt, on any broker, and replaces the logs that the
+// request accepts.
 func (l *LostLogs) Accept(ctx context.Context, r lostlogs.Request) (response lostlogs.Response, err error) {
 	if r.NextOffset < 0 || r.NextOffset > lostlogs.NextOffsetMax {
 		return response, fmt.Errorf("%w: the next offset must be from 0 to %d", meta.ErrInvalidRequest, int64(lostlogs.NextOffsetMax))

@@ -156,7 +156,7 @@ func (s *Salvager) SetAside(log *engine.Log, request salvage.Request, done func(
 	})
 }
 
-// Report implements Broker.Salvage.
+// Report lists what this broker has set aside, evicted, or failed to set aside. It waits for no disk.
 func (s *Service) Report() salvage.Report {
 	report, image := s.Salvage.Store.Report(), s.Image()
 	report.AddMissing(s.NodeID, s.Salvage.missing(image))
@@ -178,7 +178,7 @@ func (s *Service) Report() salvage.Report {
 	return report
 }
 
-// Drop implements Broker.DropSalvage.
+// Drop deletes an entry or acknowledges its eviction. Given the id of a salvage.Held log, it deletes that log.
 func (s *Service) Drop(id string) error {
 	held, err := s.Remover.guard.dropHeld(id)
 	if !held && !s.Deletions.dropHeld(id) {

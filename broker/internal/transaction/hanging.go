@@ -167,7 +167,8 @@ func (w *hangingWatch) serveClaims(ctx context.Context, r claimsRequest) (claims
 	return claims, nil
 }
 
-// Hanging implements Broker.HangingTransactions.
+// Hanging returns the hanging transactions in the partitions that this broker leads. It waits for nothing. complete is false
+// while a coordinator is unavailable.
 func (s *Service) Hanging() (hanging []adminwire.Hanging, complete bool) {
 	for _, o := range *s.hanging.found.Load() {
 		hanging = append(hanging, adminwire.Hanging{Topic: o.Topic, Partition: o.Number, ProducerID: o.Producer.ID, Epoch: o.Producer.Epoch, FirstOffset: o.FirstOffset})
@@ -175,7 +176,7 @@ func (s *Service) Hanging() (hanging []adminwire.Hanging, complete bool) {
 	return hanging, !s.hanging.unchecked.Load()
 }
 
-// AbortHanging implements Broker.AbortHanging.
+// AbortHanging aborts one that Hanging lists. It fails if a coordinator or its producer has taken it up again.
 func (s *Service) AbortHanging(ctx context.Context, p txn.Partition, producer txn.Producer) error {
 	found := s.hanging.found.Load()
 	at := slices.IndexFunc(*found, func(o txn.Open) bool { return o.Partition == p && o.Producer == producer })

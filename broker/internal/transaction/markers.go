@@ -133,7 +133,7 @@ func (s *Service) appendMarker(p txn.Partition, marker txn.Marker, a engine.Appe
 	return func(ctx context.Context) error { return node.AwaitResult(ctx, result) }
 }
 
-// ForceMarker implements Broker.ForceMarker.
+// ForceMarker ends a producer's open transaction in one partition, without its coordinator.
 func (s *Service) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
 	topic, err := s.Topic([]byte(p.Topic))
 	if err != nil {
