@@ -57,7 +57,7 @@ func (c *conn) readWelcome() error {
 		return c.explainMismatch(err, true)
 	}
 	if f.Code == wire.CodeUnsupported {
-		return fmt.Errorf("%w; this client needs version %d, so upgrade a broker that is older than Ringlog 0.3.0", f.err(), wire.Version)
+		return fmt.Errorf("%w; this client needs version %d, so upgrade the broker to Ringlog 0.8.0 or later", f.err(), wire.Version)
 	}
 	if err := f.err(); err != nil {
 		return err

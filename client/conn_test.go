@@ -23,7 +23,7 @@ func TestBrokerOfVersion1IsRejected(t *testing.T) {
 		return near, nil
 	}
 	_, err := Dial(t.Context(), Config{Brokers: []string{"a"}, DialContext: dial})
-	if !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "upgrade a broker that is older than Ringlog 0.3.0") {
+	if !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "upgrade the broker to Ringlog 0.8.0 or later") {
 		t.Errorf("got error %v", err)
 	}
 }

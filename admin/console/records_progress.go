@@ -9,12 +9,8 @@ type searchTotals struct {
 	Midway bool
 }
 
-const (
-	// totalsFormat has an unused fourth field, so that the consoles of release 0.8.0 and this one read each other's links.
-	totalsFormat = "%d-%d-%d-%t-%t-%d"
-	// totalsRequired is the number of fields in the links of earlier releases.
-	totalsRequired = 5
-)
+// totalsFormat has an unused fourth field, so that the consoles of release 0.8.0 and this one read each other's links.
+const totalsFormat = "%d-%d-%d-%t-%t-%d"
 
 func (t searchTotals) String() string {
 	return fmt.Sprintf(totalsFormat, t.Matches, t.Bytes, t.Unexamined, false, t.Midway, t.TypeErrors)
@@ -23,7 +19,7 @@ func (t searchTotals) String() string {
 func (t *searchTotals) parse(r *request) error {
 	if r.text("totals") == "" {
 		t.Midway = r.text("cursor") != ""
-	} else if n, _ := fmt.Sscanf(r.text("totals"), totalsFormat, &t.Matches, &t.Bytes, &t.Unexamined, new(bool), &t.Midway, &t.TypeErrors); n < totalsRequired {
+	} else if _, err := fmt.Sscanf(r.text("totals"), totalsFormat, &t.Matches, &t.Bytes, &t.Unexamined, new(bool), &t.Midway, &t.TypeErrors); err != nil {
 		return invalid("the totals are malformed; search again")
 	}
 	return nil

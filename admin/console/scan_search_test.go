@@ -89,7 +89,7 @@ func TestTypeErrorsAreReported(t *testing.T) {
 	const reason = "partition 0, offset 0: cannot apply * to string and int"
 	expect("/ui/records?filter=value.n*2>2", "1 found", "type error on 1 record,", reason, ">partial<")
 	expect("/ui/records?filter=value.n*2>2&totals=0-0-0-false-false-2", "type error on 3 records")
-	expect("/ui/records?filter=value.n*2>2&totals=4-0-0-false-false", "5 found", "type error on 1 record,")
+	expect("/ui/records?filter=value.n*2>2&totals=4-0-0-false-false-0", "5 found", "type error on 1 record,")
 	expect(apiPrefix+"records?filter=value.n*2>2", `"unexamined":0`, `"type_errors":1`, reason)
 	expect(exportPath+"filter=value.n*2>2", "200 OK", "1.5", "Ringlog-Type-Errors:[1]")
 	expect(exportPath+"filter=value.n*2<2", "200 OK", "Ringlog-Type-Errors:[1]")

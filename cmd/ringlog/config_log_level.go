@@ -23,7 +23,7 @@ func changesLogLevel(target configTarget, alterations []kadm.AlterConfig) bool {
 		slices.ContainsFunc(alterations, func(change kadm.AlterConfig) bool { return change.Name == logLevelSetting })
 }
 
-// describeLogLevel returns nothing for a broker that does not tell its level, such as one before release 0.8.0.
+// describeLogLevel returns nothing for a broker that does not tell its level.
 func describeLogLevel(ctx context.Context, client *kgo.Client, broker string) []configReport {
 	reports, _ := describeResource(ctx, client, configTarget{kmsg.ConfigResourceTypeBrokerLogger, broker}, []string{rootLogger})
 	for i := range reports {

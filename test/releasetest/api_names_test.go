@@ -29,7 +29,7 @@ var (
 	manualFiles = []string{"README.md", "docs/*.md", "docs/guide/*.md", "docs/applications/*.md", "docs/operating/*.md", "docs/reference/*.md"}
 	// sourcePages are the internals that a flat manual has among its other pages.
 	sourcePages  = []string{"architecture.md", "dependencies.md"}
-	exampleFiles = []string{"examples/*/*.go", "examples/internal/*/*.go", "client/example_test.go", "engine/store/example_test.go"}
+	exampleFiles = []string{"examples/*/*.go", "examples/internal/*/*.go", "client/example*_test.go", "engine/store/example*_test.go"}
 
 	codePattern = regexp.MustCompile("(?s)```.*?```|`[^`\n]+`")
 	namePattern = regexp.MustCompile(`\b(?:[a-z]+\.)?([A-Z]\w*)`)

@@ -77,7 +77,7 @@ func TestNativeClientRejectsProtocolVersion1(t *testing.T) {
 	t.Parallel()
 	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstClustered)})
 	_, err := client.Dial(t.Context(), client.Config{Brokers: []string{address}})
-	if !errors.Is(err, client.ErrUnsupported) || !strings.Contains(err.Error(), "upgrade a broker that is older than Ringlog 0.3.0") {
+	if !errors.Is(err, client.ErrUnsupported) || !strings.Contains(err.Error(), "upgrade the broker to Ringlog 0.8.0 or later") {
 		t.Errorf("got error %v", err)
 	}
 }
