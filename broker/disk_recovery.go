@@ -15,6 +15,7 @@ import (
 	"ringlog/broker/internal/repairer"
 	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/replication"
 )
@@ -120,7 +121,7 @@ func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) erro
 			return err
 		}
 		b.node.LimitedLogger.Warn("cannot record the recovery of a disk in the metadata; retrying", "error", err)
-		node.Sleep(ctx, restartLogsRetry)
+		pacing.Sleep(ctx, restartLogsRetry)
 	}
 }
 

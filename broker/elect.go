@@ -13,6 +13,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/cluster/rpc"
 	"ringlog/group"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -239,7 +240,7 @@ func (b *Broker) commitsByPartition(ctx context.Context) map[PartitionName]parti
 
 // electUncleanWhereEnabled applies unclean.leader.election.enable while this is the lead broker.
 func (b *Broker) electUncleanWhereEnabled() {
-	for ; b.closing.Err() == nil; node.Sleep(b.closing, uncleanInterval) {
+	for ; b.closing.Err() == nil; pacing.Sleep(b.closing, uncleanInterval) {
 		image := b.Image()
 		if names := b.uncleanCandidates(image); len(names) > 0 {
 			b.electUnclean(b.closing, names)

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/group"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -43,7 +44,7 @@ func (g *groups) manageOverdue() {
 		case <-g.overfull:
 		}
 		g.reclaim(b.closing)
-		node.Sleep(b.closing, overduePause)
+		pacing.Sleep(b.closing, overduePause)
 	}
 }
 

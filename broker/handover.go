@@ -9,6 +9,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/cluster/rpc"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/replication"
 )
@@ -50,7 +51,7 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait/3)
 		defer cancel()
-		for ; ctx.Err() == nil; node.Sleep(ctx, successorPollMin) { // otherwise fencing elects the leaders
+		for ; ctx.Err() == nil; pacing.Sleep(ctx, successorPollMin) { // otherwise fencing elects the leaders
 			if stale, _ := b.electSuccessors(ctx, image, command); !stale {
 				break
 			}
@@ -90,7 +91,7 @@ func pollSuccessors(ctx context.Context, wait time.Duration, check func(last boo
 		if last := !time.Now().Before(deadline); check(last) || last {
 			return
 		}
-		node.Sleep(ctx, pause)
+		pacing.Sleep(ctx, pause)
 	}
 }
 
@@ -171,7 +172,7 @@ func resumeLeaders(service *replication.Service, items []rpc.HandoverItem, resum
 // settleElections repeats a failed command, which has one election per item, until its outcome is known. It may still
 // be committed, so the leaders must yield until then. The result is false if the broker closes first.
 func (b *Broker) settleElections(items []rpc.HandoverItem, decidedOn *meta.Image, failed meta.ElectLeaders) bool {
-	for ; b.closing.Err() == nil; node.Sleep(b.closing, handoverRetry) {
+	for ; b.closing.Err() == nil; pacing.Sleep(b.closing, handoverRetry) {
 		var command meta.ElectLeaders
 		image := b.Image()
 		for i, item := range items {

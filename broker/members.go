@@ -11,6 +11,7 @@ import (
 	"ringlog/broker/internal/repairer"
 	"ringlog/cluster/rpc"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -122,7 +123,7 @@ func (b *Broker) serveSalvageCounts(context.Context, struct{}) (adminwire.Salvag
 // checkNoSalvage rejects the removal of a running broker that has unresolved salvage, or may have: nobody could reach
 // it afterwards. While the broker is still comparing its former replicas, the error is context.DeadlineExceeded.
 func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
-	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; node.Sleep(ctx, repairer.RemovalRetryMin) {
+	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; pacing.Sleep(ctx, repairer.RemovalRetryMin) {
 		// The image is older than the counts, so they include what its removed logs have left.
 		image, pending := b.Image(), int64(0)
 		if !slices.Contains(node.Unfenced(image), id) {

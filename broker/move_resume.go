@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/broker/internal/node"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -148,7 +148,7 @@ func (b *Broker) startMoveResumer() {
 	}
 	b.resumeMoves(b.node.RealEngine)
 	b.node.Background.Go(func() {
-		for node.Sleep(b.closing, moveResumeInterval); b.closing.Err() == nil; node.Sleep(b.closing, moveResumeInterval) {
+		for pacing.Sleep(b.closing, moveResumeInterval); b.closing.Err() == nil; pacing.Sleep(b.closing, moveResumeInterval) {
 			b.resumeMoves(b.node.RealEngine)
 		}
 	})

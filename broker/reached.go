@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/replication/lostlogs"
 )
@@ -13,7 +14,7 @@ const reachedInterval = 5 * time.Second
 
 // recordReached keeps meta.Partition.Reached near the ends of the logs that this broker leads.
 func (b *Broker) recordReached() {
-	for ; b.closing.Err() == nil; node.Sleep(b.closing, reachedInterval) {
+	for ; b.closing.Err() == nil; pacing.Sleep(b.closing, reachedInterval) {
 		var command meta.RecordReached
 		for topic, p := range b.node.Partitions() {
 			log := topic.LocalLog(p.ID)

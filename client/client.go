@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"ringlog/internal/auth/securedial"
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -216,7 +217,7 @@ func (c *Client) callAny(ctx context.Context, kind wire.Kind, request, response 
 func closingContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	closing, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		pause(closing, closeGrace)
+		pacing.Sleep(closing, closeGrace)
 		cancel(context.Cause(ctx))
 	})
 	bounded, stopTimer := closing, func() {}
@@ -227,16 +228,6 @@ func closingContext(ctx context.Context) (context.Context, context.CancelFunc) {
 		stop()
 		stopTimer()
 		cancel(nil)
-	}
-}
-
-// pause waits for d and reports whether ctx is still active.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -179,7 +180,7 @@ func (c *conn) run(delay time.Duration) {
 // awaitTurn reports whether the connection may be dialed after a delay. Meanwhile, another may have found the address
 // unreachable.
 func (c *conn) awaitTurn(delay time.Duration) bool {
-	if delay > 0 && pause(c.ctx, delay+rand.N(retryBackoff)) {
+	if delay > 0 && pacing.Sleep(c.ctx, delay+rand.N(retryBackoff)) == nil {
 		if _, err := c.pool.gates.admit(c.address, time.Now()); err != nil {
 			c.cancel(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ringlog/internal/auth/securedial"
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -34,7 +35,7 @@ func (s loginSession) remaining() time.Duration {
 // renewSessions returns when the connection ends, or if its session does not expire. Brokers up to 0.9.0 do not say
 // when it does.
 func (c *conn) renewSessions(s loginSession) {
-	for s.RemainingMillis > 0 && pause(c.ctx, jitter(max(s.remaining()/2, retryBackoff))) {
+	for s.RemainingMillis > 0 && pacing.Sleep(c.ctx, jitter(max(s.remaining()/2, retryBackoff))) == nil {
 		s = c.renew(s)
 	}
 }
@@ -88,7 +89,7 @@ func (c *conn) logInAgain() {
 func (c *conn) callWhenAdmitted(kind wire.Kind, request, response wire.Message) error {
 	for {
 		err := c.call(c.ctx, kind, request, response)
-		if !errors.Is(err, ErrUnavailable) || !pause(c.ctx, retryBackoff) {
+		if !errors.Is(err, ErrUnavailable) || pacing.Sleep(c.ctx, retryBackoff) != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -80,7 +81,7 @@ func TestSlowHandshakeIsNotSilent(t *testing.T) {
 				defer far.Close()
 				_, _ = far.Read(make([]byte, 1<<16))
 				_, _ = far.Write([]byte{22, 3, 3, 1, 0}) // a handshake record of 256 bytes
-				for i := 0; i < 30 && pause(ctx, time.Second); i++ {
+				for i := 0; i < 30 && pacing.Sleep(ctx, time.Second) == nil; i++ {
 					_, _ = far.Write([]byte{0})
 				}
 			}()

@@ -14,6 +14,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -125,7 +126,7 @@ func (s *Consumer) inPoll(polling context.Context, run func(context.Context) err
 	ctx, cancel := context.WithCancel(context.WithoutCancel(polling))
 	defer cancel()
 	cancelLater := func() {
-		pause(ctx, closeGrace)
+		pacing.Sleep(ctx, closeGrace)
 		cancel()
 	}
 	defer context.AfterFunc(s.open, cancelLater)()

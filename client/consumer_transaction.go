@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -74,7 +75,7 @@ func (s *Consumer) followTransaction() error {
 func (s *Consumer) awaitTransaction(ctx context.Context) error {
 	err := s.followTransaction()
 	if err != nil && s.ending.reported {
-		s.unlocked(func() { pause(ctx, 100*time.Millisecond) })
+		s.unlocked(func() { pacing.Sleep(ctx, 100*time.Millisecond) })
 		err = s.followTransaction()
 	}
 	s.ending.reported = err != nil

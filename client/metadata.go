@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -147,7 +148,7 @@ func (m *metadataCache) run(ctx context.Context) {
 			timeout = min(2*timeout, max(m.conns.config.RetryTimeout, metadataTimeout))
 		}
 		holdOff = delay.next(m.current.Load(), time.Now(), err) - retryBackoff
-		pause(ctx, retryBackoff)
+		pacing.Sleep(ctx, retryBackoff)
 	}
 }
 

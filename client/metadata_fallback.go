@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -62,7 +63,7 @@ func (m *metadataCache) callAny(ctx context.Context, conns *pool, kind wire.Kind
 
 // searchNewer is a brokerSearch for one that has shown newer metadata than the snapshot has.
 func (m *metadataCache) searchNewer(ctx context.Context, address string) string {
-	for pause(ctx, fencedTimeout) {
+	for pacing.Sleep(ctx, fencedTimeout) == nil {
 		if origin := m.origin.Load(); origin.address != address && origin.index > m.current.Load().index {
 			return origin.address
 		}
@@ -74,7 +75,7 @@ func (m *metadataCache) searchNewer(ctx context.Context, address string) string 
 // request or a long response does not count as silence.
 func (m *metadataCache) searchResponsive(conns *pool) brokerSearch {
 	return func(ctx context.Context, address string) string {
-		for pause(ctx, probeDelay-rand.N(probeDelay/5)) {
+		for pacing.Sleep(ctx, probeDelay-rand.N(probeDelay/5)) == nil {
 			others := m.alternativesTo(address)
 			if len(others) == 0 {
 				break
@@ -86,7 +87,7 @@ func (m *metadataCache) searchResponsive(conns *pool) brokerSearch {
 			reads := c.reads.Load()
 			silent := func() bool { return c.reads.Load() == reads && !c.muted(time.Now()) }
 			c.ping(time.Now())
-			if pause(ctx, probeDelay) && silent() {
+			if pacing.Sleep(ctx, probeDelay) == nil && silent() {
 				if other := m.firstToRespond(ctx, others); other != "" && silent() {
 					return other
 				}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -127,7 +128,7 @@ func (s *uplinkSocket) Write(data []byte) (int, error) {
 			n.freeAt = p.arrival
 			n.mu.Unlock()
 		}
-		if n.blocking && !pause(s.ctx, time.Until(p.arrival)) {
+		if n.blocking && pacing.Sleep(s.ctx, time.Until(p.arrival)) != nil {
 			return 0, net.ErrClosed
 		}
 		s.packets <- p
@@ -170,7 +171,7 @@ func (s *fakeSession) Read(into []byte) (int, error) {
 	for len(s.unread) == 0 {
 		select {
 		case p := <-s.packets:
-			if pause(s.ctx, time.Until(p.arrival)) && !(s.faulty && s.network.cutUp.Load()) {
+			if pacing.Sleep(s.ctx, time.Until(p.arrival)) == nil && !(s.faulty && s.network.cutUp.Load()) {
 				s.unread = p.data
 			}
 		case <-s.ctx.Done():

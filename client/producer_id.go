@@ -7,6 +7,7 @@ package client
 import (
 	"context"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -30,7 +31,7 @@ func (p *Producer) renewID() {
 	cluster := p.client.metadata.current.Load().cluster
 	id, err := p.client.newProducerID(p.ctx)
 	if err != nil {
-		pause(p.ctx, jitter(backoffMax))
+		pacing.Sleep(p.ctx, jitter(backoffMax))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

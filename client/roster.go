@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -109,7 +110,7 @@ func (m *metadataCache) updateRoster(response *wire.Metadata, source string, ask
 
 // watchBroker keeps the broker at a position of the roster ready to announce changes of the roster.
 func (m *metadataCache) watchBroker(ctx context.Context, position int) {
-	for ok := true; ok; ok = pause(ctx, retryBackoff) {
+	for ok := true; ok; ok = pacing.Sleep(ctx, retryBackoff) == nil {
 		r := m.roster.Load()
 		var changed <-chan struct{} = m.current.Load().replaced
 		if topics := m.oneTopic(); len(r.live) > 1 && len(topics) > 0 {

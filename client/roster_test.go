@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -38,7 +39,7 @@ func (f *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, er
 		for request := new(frame); request.read(far) == nil; {
 			if request.Kind == wire.KindProduce { // like a socket buffer, it loses the request if the connection closes
 				f.change(func() { f.received[address]++ })
-				if address != "a" || pause(ctx, f.readTime) {
+				if address != "a" || pacing.Sleep(ctx, f.readTime) == nil {
 					f.change(func() { f.produced++ })
 				}
 				continue
@@ -259,7 +260,7 @@ func TestSlowLoadIsAbandonedOnlyOnce(t *testing.T) {
 		err := m.inTurn(t.Context(), "a", func(ctx context.Context, address string) error {
 			asked += address
 			m.origin.Store(&rosterOrigin{address: string(min(address[0]+1, 'd')), index: 1})
-			pause(ctx, time.Second)
+			pacing.Sleep(ctx, time.Second)
 			return ctx.Err()
 		})
 		if err != nil || asked != "ab" {

@@ -18,6 +18,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -56,7 +58,7 @@ func (s *Consumer) checkInTransaction(ctx context.Context, own *ledger) error {
 			own.noteBlocked()
 			return err
 		}
-		s.unlocked(func() { pause(ctx, delay) })
+		s.unlocked(func() { pacing.Sleep(ctx, delay) })
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w (%w)", err, context.Cause(ctx))
 		}

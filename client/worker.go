@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/group/share"
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -122,9 +123,9 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 		abort(ErrClosed)
 	})()
 	context.AfterFunc(w.stopping, func() {
-		if pause(connected, config.StopTimeout) {
+		if pacing.Sleep(connected, config.StopTimeout) == nil {
 			abort(ErrClosed)
-			pause(connected, c.config.RetryTimeout)
+			pacing.Sleep(connected, c.config.RetryTimeout)
 			disconnect(ErrTimeout)
 		}
 	})
@@ -222,7 +223,7 @@ func (w *worker) heartbeat() (leave func()) {
 // the worker goes on.
 func (w *worker) awaitHeartbeat(interval time.Duration) bool {
 	now := time.Now()
-	for due := now.Add(untilAligned(now, interval)); pause(w.stopping, min(time.Until(due), heartbeatIntervalMax)); {
+	for due := now.Add(untilAligned(now, interval)); pacing.Sleep(w.stopping, min(time.Until(due), heartbeatIntervalMax)) == nil; {
 		if !time.Now().Before(due) || !w.readsAllTopics() {
 			return true
 		}

@@ -7,6 +7,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 var errFlushOverdue = fmt.Errorf("%w: WorkerConfig.Flush has not returned", ErrTimeout)
@@ -26,7 +28,7 @@ func (w *worker) flush(overdue time.Duration) error {
 	waiting, giveUp := context.WithCancel(w.conns.ctx)
 	defer giveUp()
 	defer context.AfterFunc(w.handling, func() {
-		pause(waiting, handlerGrace)
+		pacing.Sleep(waiting, handlerGrace)
 		giveUp()
 	})()
 	returned, err := awaitWithin(waiting, done, overdue)

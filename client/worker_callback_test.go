@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -52,7 +53,7 @@ func TestFlushIsBoundLikeAHandler(t *testing.T) {
 	for duration, want := range map[time.Duration]error{handlerGrace / 2: nil, 2 * handlerGrace: ErrTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			w, _ := offlineWorker(t, WorkerConfig{Flush: func() error {
-				pause(t.Context(), time.Second+duration)
+				pacing.Sleep(t.Context(), time.Second+duration)
 				return nil
 			}})
 			var abort context.CancelFunc

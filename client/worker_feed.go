@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -144,7 +145,7 @@ func (f *jobFeed) request(s *feedStep) {
 	}
 	if len(request.Partitions) == 0 {
 		w.admit(s.reserved, 0)
-		pause(w.stopping, time.Until(f.retryAt))
+		pacing.Sleep(w.stopping, time.Until(f.retryAt))
 		return
 	}
 	if f.locks == nil || f.locks.conn.failed() {
@@ -158,7 +159,7 @@ func (f *jobFeed) request(s *feedStep) {
 	}
 	old := f.locks.old.Load()
 	if old && s.mode == wire.ModeWatch {
-		pause(w.stopping, jitter(pollPause))
+		pacing.Sleep(w.stopping, jitter(pollPause))
 		f.hasJobs = true
 		return
 	}
@@ -173,7 +174,7 @@ func (f *jobFeed) request(s *feedStep) {
 			f.locks.old.Store(true)
 		} else {
 			f.hasJobs = false
-			pause(w.stopping, f.noteFailure(err, w.backoffAfter(err)))
+			pacing.Sleep(w.stopping, f.noteFailure(err, w.backoffAfter(err)))
 		}
 		return
 	}

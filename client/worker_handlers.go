@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 // handlerGrace is how long a handler may take to return after StopTimeout.
@@ -36,7 +38,7 @@ func (w *worker) startHandlers(handler Handler) *handlerPool {
 		go p.serve(&p.slots[i])
 	}
 	context.AfterFunc(w.handling, func() {
-		for pause(p.ended, handlerGrace) {
+		for pacing.Sleep(p.ended, handlerGrace) == nil {
 			p.abandonAll()
 		}
 	})

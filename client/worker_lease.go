@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -246,7 +247,7 @@ func (l *lease) send(tasks []*task, ackOf func(*task) wire.Ack, done func(*task,
 		}
 		tasks = again
 		if len(tasks) > 0 {
-			pause(l.conn.ctx, min(retries.next(client.metadata.current.Load(), time.Now(), cause), time.Until(deadline)))
+			pacing.Sleep(l.conn.ctx, min(retries.next(client.metadata.current.Load(), time.Now(), cause), time.Until(deadline)))
 		}
 	}
 }

@@ -12,13 +12,14 @@ import (
 	"ringlog/cluster/controller"
 	"ringlog/cluster/rpc"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
 const hungDiskInterval = time.Second
 
 func (n *Node) watchHungDisks() {
-	for sleep(n.ctx, hungDiskInterval) {
+	for pacing.Sleep(n.ctx, hungDiskInterval) == nil {
 		n.fetchHungDisks(n.ctx)
 	}
 }

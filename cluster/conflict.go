@@ -13,6 +13,7 @@ import (
 
 	"ringlog/cluster/peer"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -153,7 +154,7 @@ func (n *Node) watchConflicts() {
 // watchRevision stops a node that kept running while its quorum was restored, or started before that quorum did. Raft
 // notices that only if the terms of the two histories differ.
 func (n *Node) watchRevision() {
-	for sleep(n.ctx, revisionCheckInterval) {
+	for pacing.Sleep(n.ctx, revisionCheckInterval) == nil {
 		if quorum := n.quorum.Load(); quorum != nil && (quorum.Status().LeaderID < 0 || n.epoch.Load() > 0 && !n.inSession()) {
 			if err := n.checkOutcast(quorum); err != nil {
 				n.fail(err)

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"ringlog/cluster/peer"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -86,7 +87,7 @@ func (n *Node) raiseToFloor(ctx context.Context) error {
 			}
 		}
 		n.warn.Warn("cannot raise the feature level yet", "level", meta.LevelFloor, "controllers_responded", known, "error", err)
-		if !sleep(ctx, retryInterval) || n.ctx.Err() != nil {
+		if pacing.Sleep(ctx, retryInterval) != nil || n.ctx.Err() != nil {
 			return errors.Join(ctx.Err(), context.Cause(n.ctx))
 		}
 	}

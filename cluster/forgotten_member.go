@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ringlog/cluster/peer"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -61,7 +62,7 @@ func (n *Node) explainRetirement(member peer.Identity) error {
 		if errors.Is(err, raftctl.ErrDiverged) {
 			return err
 		}
-		if done || !sleep(ctx, retryInterval) {
+		if done || pacing.Sleep(ctx, retryInterval) != nil {
 			return retirement(n.id(), quorum, n.services.Load())
 		}
 	}

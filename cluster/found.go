@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ringlog/cluster/peer"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -252,7 +253,7 @@ func (n *Node) expectedNodes() int {
 // If the seed is this node's own address, it may be a service that leads nowhere until its nodes are ready, by when each
 // has founded a cluster. All but the lowest id then stop.
 func (n *Node) watchSoleSeed() {
-	for seeds := n.options.Seeds; len(seeds) == 1 && sleep(n.ctx, watchInterval); {
+	for seeds := n.options.Seeds; len(seeds) == 1 && pacing.Sleep(n.ctx, watchInterval) == nil; {
 		if seeds[0] == n.options.Self.Address && len(n.image().Members()) > 1 {
 			return
 		}

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/cluster/controller"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -157,7 +158,7 @@ func (n *Node) control() {
 			continue
 		}
 		if err := n.attemptInTerm(term, decision.Command); err != nil {
-			sleep(n.ctx, retryInterval)
+			pacing.Sleep(n.ctx, retryInterval)
 			continue
 		}
 		switch command := decision.Command.(type) {

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/cluster/peer"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -80,7 +81,7 @@ func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Dura
 		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
 			n.reportWait("waiting to join the cluster", cause)
 		}
-		if !sleep(ctx, retryInterval) {
+		if pacing.Sleep(ctx, retryInterval) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
 		}
 	}

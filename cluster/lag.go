@@ -19,6 +19,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -138,7 +140,7 @@ func (n *Node) AwaitCurrent(ctx context.Context) error {
 
 // watchLag ticks, and asks for surveys while the broker may miss changes.
 func (n *Node) watchLag() {
-	for ok := true; ok; ok = sleep(n.ctx, lagInterval) {
+	for ok := true; ok; ok = pacing.Sleep(n.ctx, lagInterval) == nil {
 		if phase, _ := n.updateLag(nil); phase != lagCurrent || !n.LeaseValid() {
 			n.lag.wake.notify()
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -96,7 +97,7 @@ func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, e
 			n.reportQuorumWait(ctx, err)
 			next = n.now() + attemptTimeout
 		}
-		if !sleep(ctx, retryInterval/4) || n.ctx.Err() != nil {
+		if pacing.Sleep(ctx, retryInterval/4) != nil || n.ctx.Err() != nil {
 			return nil, errors.Join(ctx.Err(), context.Cause(n.ctx))
 		}
 	}
@@ -139,7 +140,7 @@ func (n *Node) register(ctx context.Context, command func(previousEpoch int64) m
 func (n *Node) AwaitFormation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, formationTimeout)
 	defer cancel()
-	for ok := true; ok && n.image().TopicCount() == 0; ok = sleep(ctx, retryInterval/4) {
+	for ok := true; ok && n.image().TopicCount() == 0; ok = pacing.Sleep(ctx, retryInterval/4) == nil {
 		image := n.image()
 		founders := len(image.MembersWith(meta.RoleCombined, meta.RoleController)) >= len(n.options.Seeds)
 		if voters, nominated := image.Voters(); founders && len(image.Nodes()) >= n.expectedNodes() && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
@@ -161,7 +162,7 @@ func (n *Node) HandOver(ctx context.Context) {
 		return
 	}
 	for ok := true; ok && !n.majorityGone() && n.quorum.Load().Resign(ctx); {
-		ok = sleep(ctx, retryInterval/4)
+		ok = pacing.Sleep(ctx, retryInterval/4) == nil
 	}
 	n.log.Info("leadership handed over", "took", time.Since(began))
 }

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/cluster/controller"
 	"ringlog/cluster/peer"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -185,7 +186,7 @@ func (n *Node) serveRaft(ctx context.Context, from peer.Identity, conn net.Conn)
 	defer cancel()
 	n.running.Go(func() {
 		defer conn.Close() // a retired node reconnects and is told so
-		for sleep(ctx, pingInterval) && !n.image().Retired(from.NodeID, from.Incarnation) {
+		for pacing.Sleep(ctx, pingInterval) == nil && !n.image().Retired(from.NodeID, from.Incarnation) {
 			if peer.WriteFrame(conn) != nil {
 				return
 			}

@@ -271,5 +271,3 @@ func (s signal) wait(ctx context.Context, d time.Duration) bool {
 	}
 	return ctx.Err() == nil
 }
-
-func sleep(ctx context.Context, d time.Duration) bool { return signal(nil).wait(ctx, d) }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -70,7 +71,7 @@ func (n *Node) takeNotices(found notices) {
 }
 
 func (n *Node) watchNotices() {
-	for sleep(n.ctx, revisionCheckInterval) {
+	for pacing.Sleep(n.ctx, revisionCheckInterval) == nil {
 		n.fetchNotices(n.ctx)
 		n.fetchApprovals(n.ctx)
 	}

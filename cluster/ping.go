@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/cluster/controller"
+	"ringlog/internal/base/pacing"
 )
 
 var errUnknownProcess = errors.New("the ping is not from a registered broker")
@@ -29,7 +30,7 @@ func (l *shortLease) update(change func(*controller.ShortLease)) {
 }
 
 func (n *Node) sendPings() {
-	for n.options.Controller.SilenceTimeout > 0 && sleep(n.ctx, controller.PingInterval) {
+	for n.options.Controller.SilenceTimeout > 0 && pacing.Sleep(n.ctx, controller.PingInterval) == nil {
 		n.pingVoters()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -80,7 +81,7 @@ func (n *Node) propose(ctx context.Context, command meta.Command) (result meta.R
 	defer cancel()
 	go n.cancelWithoutQuorum(ctx, cancel)
 	err = raftctl.ErrNoLeader
-	for ok := true; ok && !n.majorityGone(); ok = errors.Is(err, raftctl.ErrNoLeader) && sleep(ctx, retryInterval/4) {
+	for ok := true; ok && !n.majorityGone(); ok = errors.Is(err, raftctl.ErrNoLeader) && pacing.Sleep(ctx, retryInterval/4) == nil {
 		result, err = n.quorum.Load().Propose(ctx, command)
 	}
 	for _, outcome := range []error{raftctl.ErrNoLeader, raftctl.ErrUnknownOutcome} {
@@ -94,7 +95,7 @@ func (n *Node) propose(ctx context.Context, command meta.Command) (result meta.R
 
 // cancelWithoutQuorum ends the wait for a proposal early when it cannot be committed.
 func (n *Node) cancelWithoutQuorum(ctx context.Context, cancel context.CancelFunc) {
-	for deadline := n.now() + electionWait; sleep(ctx, retryInterval); {
+	for deadline := n.now() + electionWait; pacing.Sleep(ctx, retryInterval) == nil; {
 		if n.majorityGone() || n.now() > deadline && n.image().ControllerID < 0 {
 			cancel()
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -20,7 +21,7 @@ func (n *Node) watchReachability() {
 			continue
 		}
 		var peers []int32
-		if len(n.suspects()) > 0 && sleep(n.ctx, probePause) {
+		if len(n.suspects()) > 0 && pacing.Sleep(n.ctx, probePause) == nil {
 			peers, pause = n.probePeers(n.suspects()), 0
 		}
 		if slices.Equal(peers, self.UnreachablePeers()) || n.ctx.Err() != nil {
@@ -29,7 +30,7 @@ func (n *Node) watchReachability() {
 		_, err := n.attempt(n.ctx, meta.ReportUnreachable{Broker: self.ID, BrokerEpoch: self.Epoch, Peers: peers})
 		switch {
 		case err != nil:
-			sleep(n.ctx, retryInterval)
+			pacing.Sleep(n.ctx, retryInterval)
 			pause = 0
 		case len(peers) > 0:
 			n.log.Warn("cannot connect to running brokers", "brokers", peers)

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/cluster/peer"
 	"ringlog/cluster/rpc"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -91,7 +92,7 @@ func (n *Node) checkDigest(ctx context.Context) error {
 				return nil
 			}
 		}
-		sleep(ctx, retryInterval/10)
+		pacing.Sleep(ctx, retryInterval/10)
 	}
 	n.log.Warn("could not compare the metadata with the controller's; restart this node if its disk was restored")
 	return nil
@@ -146,7 +147,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 		if n.now() > attemptTimeout {
 			n.reportWait("waiting for a majority of the other voters, to rejoin the cluster", cause)
 		}
-		if !sleep(ctx, retryInterval) {
+		if pacing.Sleep(ctx, retryInterval) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
 		}
 	}

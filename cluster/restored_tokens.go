@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -87,7 +88,7 @@ func (n *Node) missingTokenWitnesses(ctx context.Context, unanimous bool) []int3
 	agrees := func(ctx context.Context, node int32) bool {
 		for range tokenComparisons {
 			same, err := n.calls.tokens.Call(ctx, node, tokenQuestion{tokensDigest(n.image()), voters, unanimous})
-			if err != nil || same || !sleep(ctx, retryInterval/tokenComparisons) {
+			if err != nil || same || pacing.Sleep(ctx, retryInterval/tokenComparisons) != nil {
 				return err == nil && same
 			}
 		}
@@ -131,7 +132,7 @@ func (n *Node) confirmRevocation(ctx context.Context, command meta.Command) erro
 		if len(silent) == 0 {
 			return nil
 		}
-		if !sleep(ctx, retryInterval/4) {
+		if pacing.Sleep(ctx, retryInterval/4) != nil {
 			return fmt.Errorf("%w: voters %v are unreachable or behind: %w", errRevocationUnconfirmed, silent, ctx.Err())
 		}
 	}
@@ -156,7 +157,7 @@ func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
 		}
 		return len(missing) == 0
 	}
-	for ; n.now() < began+wait && ctx.Err() == nil; sleep(ctx, retryInterval/4) {
+	for ; n.now() < began+wait && ctx.Err() == nil; pacing.Sleep(ctx, retryInterval/4) {
 		if verified() {
 			return true, nil
 		}

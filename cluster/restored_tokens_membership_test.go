@@ -15,6 +15,7 @@ import (
 	"ringlog/cluster/controller"
 	"ringlog/cluster/peer"
 	"ringlog/cluster/rpc"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -82,7 +83,7 @@ func (c *tokenCluster) emptyNode(id, voters int32, configure ...func(*Options)) 
 	n.AcceptTokens()
 	n.calls.tokens = rpc.Handle(&rpc.Endpoint{NodeID: id, Send: n.Call}, rpc.Tokens, func(ctx context.Context, q tokenQuestion) (bool, error) {
 		c.checks.Add(1)
-		for c.frozen.Load() && sleep(c.ctx, retryInterval/10) {
+		for c.frozen.Load() && pacing.Sleep(c.ctx, retryInterval/10) == nil {
 		}
 		return n.serveTokens(ctx, q)
 	})
@@ -105,7 +106,7 @@ func (c *tokenCluster) check(err error) {
 
 func (c *tokenCluster) await(what string, done func() bool) {
 	for !done() {
-		if !sleep(c.ctx, retryInterval/10) {
+		if pacing.Sleep(c.ctx, retryInterval/10) != nil {
 			c.Fatalf("timed out waiting for %s", what)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -20,7 +21,7 @@ func (n *Node) shareSettings(ctx context.Context) error {
 				return
 			case <-n.settings:
 			}
-			if err := n.recordSettings(n.ctx, n.attempt); err != nil && sleep(n.ctx, warnInterval) {
+			if err := n.recordSettings(n.ctx, n.attempt); err != nil && pacing.Sleep(n.ctx, warnInterval) == nil {
 				n.log.Warn("cannot record this node's settings in the metadata", "error", err)
 				n.settings.notify()
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ringlog/cluster/peer"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -16,7 +17,7 @@ const splitCheckInterval = 2 * time.Second
 // watchSplit looks for the other side of a split. The links find it only at the recorded address of a voter, and a
 // recovery erases the addresses.
 func (n *Node) watchSplit() {
-	for sleep(n.ctx, splitCheckInterval) {
+	for pacing.Sleep(n.ctx, splitCheckInterval) == nil {
 		n.findSplit(n.ctx)
 	}
 }

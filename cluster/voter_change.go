@@ -5,6 +5,7 @@ import (
 
 	"ringlog/cluster/controller"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -16,7 +17,7 @@ func (n *Node) startVoterChange(term uint64, change meta.ChangeMember, reason st
 		if n.mayChangeVoters(change) && n.attemptInTerm(term, change) == nil {
 			n.log.Info("metadata quorum changed", "node", change.ID, "reason", reason)
 		} else {
-			sleep(n.ctx, retryInterval)
+			pacing.Sleep(n.ctx, retryInterval)
 		}
 		n.leading.changingVoters.Store(false)
 		n.leading.wake.notify()

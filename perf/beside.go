@@ -10,6 +10,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/pacing"
 )
 
 // besideRun is one call of Beside.
@@ -133,7 +135,7 @@ func (r *besideRun) idle(ctx context.Context) (*silence, *IdleReport, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := pause(ctx, o.Settle); err != nil {
+	if err := pacing.Sleep(ctx, o.Settle); err != nil {
 		return nil, nil, err
 	}
 	report := &IdleReport{Connections: o.Idle, ResidentBytesBefore: residentBytes(pid)}
@@ -143,11 +145,11 @@ func (r *besideRun) idle(ctx context.Context) (*silence, *IdleReport, error) {
 		return nil, nil, err
 	}
 	report.OpenSeconds = time.Since(start).Seconds()
-	if err = pause(ctx, o.Settle); err == nil {
+	if err = pacing.Sleep(ctx, o.Settle); err == nil {
 		report.ResidentBytesAfter = residentBytes(pid)
 		report.BytesPerConnection = float64(report.ResidentBytesAfter-report.ResidentBytesBefore) / float64(o.Idle)
 		meter := StartCPUMeter(pid)
-		err = pause(ctx, o.Settle)
+		err = pacing.Sleep(ctx, o.Settle)
 		report.CPU = meter.Stop()
 	}
 	if closed, _ := idle.look(); err == nil && closed > 0 {
@@ -158,18 +160,6 @@ func (r *besideRun) idle(ctx context.Context) (*silence, *IdleReport, error) {
 		return nil, nil, err
 	}
 	return idle, report, nil
-}
-
-// pause waits, unless the run is over before.
-func pause(ctx context.Context, duration time.Duration) error {
-	timer := time.NewTimer(duration)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // phase runs the producer for its duration, with readers beside it.

@@ -7,6 +7,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 // batchPeriodMax keeps the records of any one second within 1 % of the rate, or within one record.
@@ -42,6 +44,6 @@ func (l *Load) scheduleLength(batchRecords int) time.Duration {
 // awaitSchedule waits until the schedule ends or ctx does, and returns how much of the schedule has passed.
 func (l *Load) awaitSchedule(ctx context.Context, start time.Time, batchRecords int) time.Duration {
 	length := l.scheduleLength(batchRecords)
-	_ = pause(ctx, length-time.Since(start)) // the senders have reported any failure
+	_ = pacing.Sleep(ctx, length-time.Since(start)) // the senders have reported any failure
 	return min(length, time.Since(start))
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/perf/watchdog"
 )
 
@@ -44,7 +45,7 @@ func CheckStored(ctx context.Context, count RecordCounter, before, sent int64, r
 		case time.Since(grew) >= storedPatience:
 			return fmt.Errorf("%w: the brokers have %d of %d", ErrNotStored, stored, sent)
 		}
-		if err := pause(ctx, storedInterval); err != nil {
+		if err := pacing.Sleep(ctx, storedInterval); err != nil {
 			return err
 		}
 	}

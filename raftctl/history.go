@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/raftctl/raftnode"
 )
@@ -103,5 +104,5 @@ func keepCopy(path, copyPath string) error {
 	if err := writeCopy(from, copyPath); err != nil {
 		return fmt.Errorf("raftctl: copying metadata: %w", err)
 	}
-	return syncDirectory(filepath.Dir(copyPath))
+	return datadir.Sync(filepath.Dir(copyPath))
 }

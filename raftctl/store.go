@@ -15,6 +15,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -127,7 +128,7 @@ func commitStore(dir string) error {
 	if err := os.Rename(Path(dir)+".new", Path(dir)); err != nil {
 		return fmt.Errorf("raftctl: creating metadata: %w", err)
 	}
-	return syncDirectory(dir)
+	return datadir.Sync(dir)
 }
 
 func writeFirst(path string, who identity, initial snapshot) error {
@@ -150,14 +151,6 @@ func writeFirst(path string, who identity, initial snapshot) error {
 			putSnapshot(state, initial))
 	})
 	return errors.Join(err, db.Close())
-}
-
-func syncDirectory(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("raftctl: %w", err)
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // openStore opens the file of who and checks all that is in it.

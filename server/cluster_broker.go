@@ -10,6 +10,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/cluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
 )
@@ -90,10 +91,8 @@ func (s *Server) vouchForLogs() {
 	ctx := s.untilStopping()
 	s.background.Go(func() {
 		for hasCorruptLogs(s.engine) || !s.cluster.ReplicasCompared(ctx) {
-			select {
-			case <-ctx.Done():
+			if pacing.Sleep(ctx, uncomparedInterval) != nil {
 				return
-			case <-time.After(uncomparedInterval):
 			}
 		}
 		_ = s.lock.Remove(nodedir.UncomparedLogs) // otherwise the next run checks again

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -49,10 +50,8 @@ func (t tokenStore) Confirm(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, tokenRetryInterval) != nil {
 			return fmt.Errorf("server: cannot confirm that the delegation tokens are current: %w: %w", err, ctx.Err())
-		case <-time.After(tokenRetryInterval):
 		}
 	}
 }
@@ -60,10 +59,8 @@ func (t tokenStore) Confirm(ctx context.Context) error {
 // keepConfirming extends TrustedFor while there are tokens.
 func (t tokenStore) keepConfirming(ctx context.Context) {
 	for {
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, tokenConfirmInterval) != nil {
 			return
-		case <-time.After(tokenConfirmInterval):
 		}
 		if len(t.Image().Access().Tokens) > 0 {
 			_ = t.Confirm(ctx) // the sessions close if it keeps failing

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 )
 
 // A disk that fails goes offline alone, and returns without a restart. Its keeper checks it once a second:
@@ -92,11 +93,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 
 // tick waits for the next check, and is false at shutdown.
 func tick(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(directoryInterval):
-	}
-	return ctx.Err() == nil
+	return pacing.Sleep(ctx, directoryInterval) == nil
 }
 
 // noteLogs remembers which directory the engine has opened.

@@ -17,6 +17,7 @@ import (
 	"ringlog/cluster/metadiff"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -131,10 +132,8 @@ func (h *hold) release() {
 // awaitConsent returns when the operator has discarded the conflict, or it is time to compare again.
 func (g *metadataGuard) awaitConsent(ctx context.Context, c *MetadataConflict) error {
 	for waited := time.Duration(0); waited < holdInterval; waited += consentInterval {
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, consentInterval) != nil {
 			return errors.Join(context.Cause(ctx), errors.New("server: stopped with a metadata conflict; nothing was discarded"))
-		case <-time.After(consentInterval):
 		}
 		if c.hasConsent(g.config.DataDir) {
 			break

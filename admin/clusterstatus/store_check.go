@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/admin/health"
+	"ringlog/internal/base/pacing"
 )
 
 const storeCheckWait, storeCheckPoll = 2 * time.Second, 200 * time.Millisecond
@@ -15,10 +16,8 @@ func AwaitStoreCheck(ctx context.Context, fetch func() (Status, error)) (Status,
 	ctx, cancel := context.WithTimeout(ctx, storeCheckWait)
 	defer cancel()
 	for err == nil && onlyStoreUnchecked(status.Findings) {
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, storeCheckPoll) != nil {
 			return status, nil
-		case <-time.After(storeCheckPoll):
 		}
 		if next, err := fetch(); err == nil && ctx.Err() == nil {
 			status = next

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 // A broker's history outlasts its process. The running brokers form a ring by id, in which each copies the samples of
@@ -90,10 +92,9 @@ func (v *View) keepCopies(ctx context.Context) {
 			v.copies.offered.Store(true)
 			v.updateCopies(ctx, planCopies(self, running, fenced, slices.Sorted(maps.Keys(v.copies.all()))))
 		}
-		select {
-		case <-ctx.Done():
+		next := time.Now().Truncate(sampleInterval).Add(sampleInterval + sampleInterval/10)
+		if pacing.Sleep(ctx, time.Until(next)) != nil {
 			return
-		case <-time.After(time.Until(time.Now().Truncate(sampleInterval).Add(sampleInterval + sampleInterval/10))):
 		}
 	}
 }

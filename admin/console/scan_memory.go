@@ -60,7 +60,7 @@ func (m *scanMemory) beginSearch() error {
 	}
 	m.searchBytes = min(searchBytes, m.memory.Usage().LimitBytes)
 	for !m.memory.Grow(&m.holding, m.searchBytes) {
-		if pacing.Sleep(m.ctx, searchRetry); m.ctx.Err() != nil {
+		if pacing.Sleep(m.ctx, searchRetry) != nil {
 			return errScanMemory
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -122,10 +123,8 @@ func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) 
 		for _, move := range requests {
 			seen[move.Name()] = move
 		}
-		select {
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		case <-time.After(max(movePoll, 4*time.Since(began))):
+		if err := pacing.Sleep(ctx, max(movePoll, 4*time.Since(began))); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
 	"ringlog/admin/drill/peerproxy"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/testenv"
 )
 
@@ -40,7 +41,7 @@ func (r *Run) expectTakeover(ctx context.Context, cut int32, topics ...string) e
 	}
 	err := devcluster.Await(ctx, "the followers to lead", deposed)
 	for round := 0; err == nil && round < 3; round++ {
-		err = errors.Join(r.AwaitWrites(), devcluster.Sleep(ctx, 2*time.Second), deposed(ctx))
+		err = errors.Join(r.AwaitWrites(), pacing.Sleep(ctx, 2*time.Second), deposed(ctx))
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // Fault is a reversible failure of one node.
@@ -84,7 +85,7 @@ func (s Scenario) Execute(ctx context.Context, options Options) (Report, error) 
 	options.Proxy = s.Fault.Name == Isolate.Name || s.Fault.Name == firewall.Name
 	options.Cluster.Controllers = s.Controllers
 	return Execute(ctx, options, func(ctx context.Context, r *Run) error {
-		if err := devcluster.Sleep(ctx, time.Second); err != nil { // have something to lose
+		if err := pacing.Sleep(ctx, time.Second); err != nil { // have something to lose
 			return err
 		}
 		if s.Script != nil {

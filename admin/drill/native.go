@@ -8,6 +8,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 const nativeGroup = "drill-native"
@@ -53,7 +54,7 @@ func (r *Run) consumeNative(consumer *client.Consumer) {
 	defer consumer.Close(r.ctx)
 	for r.ctx.Err() == nil {
 		records, err := consumer.Poll(r.ctx)
-		if err != nil && devcluster.Sleep(r.ctx, retryInterval) == nil {
+		if err != nil && pacing.Sleep(r.ctx, retryInterval) == nil {
 			r.Log("native consumer: " + err.Error())
 		}
 		for _, record := range records {

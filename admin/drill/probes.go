@@ -8,14 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
+	"ringlog/internal/base/pacing"
 )
 
 // probeEnds checks that latest offsets cover all earlier acknowledgements.
 func (r *Run) probeEnds() {
 	floors := make([]int64, r.options.Partitions)
-	for devcluster.Sleep(r.load, 2*retryInterval) == nil {
+	for pacing.Sleep(r.load, 2*retryInterval) == nil {
 		for partition := range floors {
 			floors[partition] = r.history.End(int32(partition))
 		}
@@ -45,7 +45,7 @@ func (r *Run) probeCommits(group string) {
 
 // commitUntilSilence commits offsets from next on and returns the first that gets no response.
 func (r *Run) commitUntilSilence(committer *kadm.Client, group string, next int64, commits *history.Commits) int64 {
-	for ; devcluster.Sleep(r.load, 2*retryInterval) == nil; next++ {
+	for ; pacing.Sleep(r.load, 2*retryInterval) == nil; next++ {
 		if commits.Floor >= 0 && !r.checkCommits(group, commits) {
 			continue // a new commit would hide the loss of the last one
 		}

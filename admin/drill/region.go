@@ -15,6 +15,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
+	"ringlog/internal/base/pacing"
 )
 
 // RegionFailoverName is the name of the drill that RegionFailover runs.
@@ -111,7 +112,7 @@ func (r *region) startClients(first history.ID) error {
 		}
 	})
 	r.writers.Go(func() {
-		for id := first; devcluster.Sleep(r.load, sendInterval/4) == nil; {
+		for id := first; pacing.Sleep(r.load, sendInterval/4) == nil; {
 			for range min(r.options.Partitions, sendsPerTick) {
 				r.send(producer, id)
 				id++
@@ -174,7 +175,7 @@ func (r *region) mirror(source *region) error {
 		}
 		return err
 	})
-	return cmp.Or(err, devcluster.Sleep(r.ctx, 1500*time.Millisecond))
+	return cmp.Or(err, pacing.Sleep(r.ctx, 1500*time.Millisecond))
 }
 
 // drain stops the producer, reads the topic, and waits until the group has reached each partition's last record.

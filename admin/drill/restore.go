@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // CopyDirectory copies the data directory of a node that is not running, and fsyncs the copy.
@@ -57,7 +58,7 @@ func RestoreStale(all bool, cut func(...*devcluster.Node) error) Step {
 			return err
 		}
 		for _, i := range random.Perm(len(down)) {
-			if err := errors.Join(down[i].Launch(), devcluster.Sleep(ctx, time.Duration(random.Int64N(int64(2*time.Second))))); err != nil {
+			if err := errors.Join(down[i].Launch(), pacing.Sleep(ctx, time.Duration(random.Int64N(int64(2*time.Second))))); err != nil {
 				return err
 			}
 		}

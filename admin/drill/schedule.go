@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // Step is one entry of a random schedule. It leaves every node running.
@@ -58,7 +58,7 @@ func Overlap(limit time.Duration, faults ...Fault) Step {
 				return nil
 			}
 			return r.Apply(faults[i], r.Nodes[nodes[i]], func() error {
-				if err := devcluster.Sleep(ctx, time.Duration(random.Int64N(int64(limit)))); err != nil {
+				if err := pacing.Sleep(ctx, time.Duration(random.Int64N(int64(limit)))); err != nil {
 					return err
 				}
 				return apply(i + 1)

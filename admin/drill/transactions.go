@@ -9,6 +9,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -26,7 +27,7 @@ func (r *Run) produceTransactions() {
 			return
 		}
 		keep := context.AfterFunc(r.ctx, client.Close)
-		for ; err == nil && devcluster.Sleep(r.load, retryInterval) == nil; n++ {
+		for ; err == nil && pacing.Sleep(r.load, retryInterval) == nil; n++ {
 			err = r.transact(client, n)
 		}
 		if keep() {

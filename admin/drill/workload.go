@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -65,7 +65,7 @@ func (r *Run) StartProducer(name string, send SendFunc) {
 	r.producers = append(r.producers, name)
 	r.writers.Go(func() {
 		var partition int32
-		for devcluster.Sleep(r.load, r.options.Interval) == nil {
+		for pacing.Sleep(r.load, r.options.Interval) == nil {
 			for range min(r.options.Partitions, sendsPerTick) {
 				partition = (partition + 1) % r.options.Partitions
 				id := r.history.Send(history.Stream{Producer: name, Partition: partition})
@@ -123,7 +123,7 @@ func (r *Run) startMember(group string, options ...kgo.Opt) error {
 	}
 	r.background.Go(func() {
 		defer client.Close()
-		for devcluster.Sleep(r.ctx, 2*r.options.Interval) == nil {
+		for pacing.Sleep(r.ctx, 2*r.options.Interval) == nil {
 			// The client recovers from fetch errors; the history shows what they cost.
 			client.PollFetches(r.ctx).EachRecord(func(fetched *kgo.Record) {
 				if record, ok := tracked(fetched); ok {

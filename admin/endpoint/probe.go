@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -75,10 +77,8 @@ func Await(ctx context.Context, check func(context.Context) (string, error), tim
 		if err == nil || !time.Now().Before(deadline()) {
 			return sentence, err
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, probeInterval) != nil {
 			return "", err
-		case <-time.After(probeInterval):
 		}
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"ringlog/internal/base/pacing"
 )
 
 const profilesPath = "/debug/pprof/"
@@ -76,7 +78,7 @@ func (p profiler) recorder(name string, usual time.Duration, start func(io.Write
 			return
 		}
 		defer stop()
-		waitFor(r, period)
+		pacing.Sleep(r.Context(), period)
 	}
 }
 
@@ -121,7 +123,7 @@ func profileDelta(r *http.Request, named *pprof.Profile, period time.Duration) (
 	if err != nil {
 		return nil, err
 	}
-	waitFor(r, period)
+	pacing.Sleep(r.Context(), period)
 	after, err := snapshotProfile(named)
 	if err != nil {
 		return nil, err
@@ -153,14 +155,6 @@ func (p profiler) period(w http.ResponseWriter, r *http.Request, usual time.Dura
 	period := cmp.Or(time.Duration(seconds*float64(time.Second)), min(usual, limit))
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(p.options.RequestTimeout + period)) // else the server's own applies
 	return period, true
-}
-
-// waitFor returns early if the client is gone.
-func waitFor(r *http.Request, period time.Duration) {
-	select {
-	case <-time.After(period):
-	case <-r.Context().Done():
-	}
 }
 
 func setPlainText(w http.ResponseWriter) {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/group/redrive"
+	"ringlog/internal/base/pacing"
 )
 
 // ErrRepublishing means that another re-drive has the position for itself.
@@ -72,10 +73,8 @@ func (l *republishLock) acquire(ctx context.Context, job *redrive.Job) error {
 		case job.Again || time.Since(began) > l.session+lockHeartbeatInterval:
 			return ErrRepublishing
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, lockRetryPause) != nil {
 			return ctx.Err()
-		case <-time.After(lockRetryPause):
 		}
 	}
 }

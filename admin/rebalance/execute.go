@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/reqtimeout"
 )
 
@@ -95,7 +96,7 @@ func (c *Cluster) await(ctx context.Context, plan Plan, progress func(*Plan)) er
 	var canceled error
 	for reached := time.Now(); len(plan.Moves) > 0; {
 		progress(&plan)
-		if err := sleep(ctx, pollInterval); err != nil {
+		if err := pacing.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 		partitions, err := c.partitions(ctx)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -33,7 +35,7 @@ func (c *Cluster) ElectPreferred(ctx context.Context, topics []string, waiting f
 		}
 		all = append(all, slices.DeleteFunc(round, func(e Election) bool { return !e.Elected })...)
 		waiting()
-		if err := sleep(ctx, pollInterval); err != nil {
+		if err := pacing.Sleep(ctx, pollInterval); err != nil {
 			return all, err
 		}
 	}
@@ -61,7 +63,7 @@ func (c *Cluster) PlanSettled(ctx context.Context, goal Goal, throttle int64, wa
 		if len(absent) > 0 {
 			waiting(absent)
 		}
-		if err := sleep(ctx, pollInterval); err != nil {
+		if err := pacing.Sleep(ctx, pollInterval); err != nil {
 			return nil, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -85,7 +86,7 @@ func (c *Cluster) Plan(ctx context.Context, goal Goal, throttle int64) (*Plan, e
 	if plan.measure(sizes); plan.Bytes == 0 {
 		return plan, nil
 	}
-	err = sleep(ctx, growthSample)
+	err = pacing.Sleep(ctx, growthSample)
 	sizes = c.sizes(ctx)
 	for _, p := range plan.Moves {
 		p.growth = float64(max(sizes.of(p, p.From...)-p.Bytes, 0)) / time.Since(began).Seconds()
@@ -209,12 +210,4 @@ func (c *Cluster) partitions(ctx context.Context) (all []*Partition, err error) 
 		}
 	}
 	return all, responseError(running.ErrorCode, running.ErrorMessage)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 
 	"ringlog/admin/quotafetch"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/record"
 )
 
@@ -55,12 +56,10 @@ func (t *target) onLeader(ctx context.Context, request func(*kgo.Broker) error) 
 		if err == nil || isKafka && !code.Retriable || time.Since(began) > t.patience {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, retryPause) != nil {
 			return ctx.Err()
-		case <-time.After(retryPause):
-			t.leader = nil
 		}
+		t.leader = nil
 	}
 }
 

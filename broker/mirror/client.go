@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/reqtimeout"
 )
 
@@ -70,10 +71,8 @@ func AwaitCutover(ctx context.Context, limit time.Duration, send func() (Respons
 			shown = first
 			waiting(first)
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, 250*time.Millisecond) != nil {
 			return response, ctx.Err()
-		case <-time.After(250 * time.Millisecond):
 		}
 	}
 }

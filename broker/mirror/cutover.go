@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -269,7 +270,7 @@ func (p *promotion) prove(ctx context.Context, m *meta.Mirror, topics []*meta.To
 		f.problemf("%v", err)
 		return
 	}
-	sleep(ctx, stillFor)
+	pacing.Sleep(ctx, stillFor)
 	listed, _ := p.src.listGroups(ctx, p.filter, f)
 	p.groups = p.src.readGroups(ctx, listed, p.filter, topics, true, f)
 	p.followGroupSettings(ctx, p.src, p.filter, p.groups.queues, true, f)

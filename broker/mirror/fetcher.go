@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -68,7 +69,7 @@ func (l *link) fetchFrom(ctx context.Context, node int32) {
 			pause = pauseAfter(bytes, assigned, slices.ContainsFunc(claims, func(c *claim) bool { return c.behind }))
 		}
 		f.unclaim(claims)
-		sleep(ctx, pause)
+		pacing.Sleep(ctx, pause)
 	}
 }
 
@@ -95,7 +96,7 @@ func (f *fetcher) awaitThrottle(ctx context.Context) {
 		if left <= 0 {
 			return
 		}
-		sleep(ctx, min(left, retryPause)) // the throttle may be lifted
+		pacing.Sleep(ctx, min(left, retryPause)) // the throttle may be lifted
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/pacing"
 )
 
 // auditReadBytes is the size of an audit's reads from either log.
@@ -55,7 +57,7 @@ func (f *fetcher) runAudit(ctx context.Context, c *claim, a *audit) (verdict, er
 		return verdict{}, err
 	}
 	for c.log.Frontiers().Next < a.next { // appends may wait for memory
-		if sleep(ctx, smallPause); ctx.Err() != nil || !f.mayAudit(c) {
+		if pacing.Sleep(ctx, smallPause); ctx.Err() != nil || !f.mayAudit(c) {
 			return verdict{}, errHalted
 		}
 	}

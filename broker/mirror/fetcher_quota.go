@@ -3,6 +3,8 @@ package mirror
 import (
 	"context"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 // endsInterval is how often a fetcher lists the source's ends while a quota withholds its fetches.
@@ -38,7 +40,7 @@ func (f *fetcher) awaitQuota(ctx context.Context, src *source, claims []*claim, 
 		if len(stale) > 0 && !f.refreshEnds(ctx, src, claims, stale) || !time.Now().Before(until) {
 			return
 		}
-		sleep(ctx, min(time.Until(until), endsInterval))
+		pacing.Sleep(ctx, min(time.Until(until), endsInterval))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group/txn"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -87,7 +88,7 @@ func (s *Service) startLink(ctx context.Context, m *meta.Mirror) *link {
 		l.workers.Go(func() { l.every(ctx, l.poll) })
 		for ctx.Err() == nil {
 			l.route(ctx)
-			sleep(ctx, retryPause/2)
+			pacing.Sleep(ctx, retryPause/2)
 			select {
 			case <-l.reroute:
 			case <-time.After(l.interval()):
@@ -103,7 +104,7 @@ func (s *Service) startLink(ctx context.Context, m *meta.Mirror) *link {
 }
 
 func (l *link) every(ctx context.Context, work func(context.Context)) {
-	for ; ctx.Err() == nil; sleep(ctx, l.interval()) {
+	for ; ctx.Err() == nil; pacing.Sleep(ctx, l.interval()) {
 		work(ctx)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"ringlog/broker"
 	"ringlog/cluster/rpc"
 	"ringlog/group"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/ratelog"
 	"ringlog/meta"
 )
@@ -123,7 +124,7 @@ func (s *Service) sealStopping(ctx context.Context) {
 	for ctx.Err() == nil {
 		image, replaced := s.broker.WatchImage()
 		if s.sealAll(ctx, image) {
-			sleep(ctx, retryPause/10)
+			pacing.Sleep(ctx, retryPause/10)
 			continue
 		}
 		select {
@@ -204,16 +205,4 @@ func (s *Service) propose(ctx context.Context, command meta.Command) (meta.Appli
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	return s.broker.ChangeMirror(ctx, command)
-}
-
-func sleep(ctx context.Context, duration time.Duration) {
-	if duration <= 0 {
-		return
-	}
-	timer := time.NewTimer(duration)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

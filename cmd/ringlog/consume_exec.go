@@ -32,6 +32,7 @@ import (
 
 	"ringlog/client"
 	"ringlog/group/share"
+	"ringlog/internal/base/pacing"
 )
 
 const execHelp = `With --queue, --exec runs a shell command for each job, one at a time, and renews
@@ -247,12 +248,7 @@ func explainLostLock(cause error) string {
 }
 
 func endsWithin(ctx context.Context, limit time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return true
-	case <-time.After(limit):
-		return false
-	}
+	return pacing.Sleep(ctx, limit) != nil
 }
 
 func (r *jobRunner) environment(job *kgo.Record, attempt int) []string {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/pacing"
 )
 
 // refusalPause lies between two polls while the broker answers with errors that may pass: the client, told to hand them
@@ -84,10 +86,7 @@ func (p *poller) ping(ctx context.Context) error {
 }
 
 func (p *poller) pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(refusalPause):
-	}
+	pacing.Sleep(ctx, refusalPause)
 }
 
 // judge looks at the errors among what was fetched, once its records are printed. Damage will not pass, although the protocol

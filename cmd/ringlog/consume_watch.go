@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -86,10 +87,8 @@ func awaitDeletion(ctx context.Context, describe topicDescriber, topic string, f
 		if history.deleted() {
 			return true
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, topicCheckInterval) != nil {
 			return false
-		case <-time.After(topicCheckInterval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/clusterstatus"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -35,10 +36,8 @@ func (app *application) awaitHello(ctx context.Context, client *kgo.Client, addr
 		if _, known := errors.AsType[*failure](err); err == nil || known || !isUnreachable(err) || !time.Now().Before(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, helloPause) != nil {
 			return ctx.Err()
-		case <-time.After(helloPause):
 		}
 	}
 }

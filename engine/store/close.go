@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/datadir"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -127,10 +128,8 @@ func awaitDescriptors(ctx context.Context) error {
 		if !lacksDescriptor(err) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if pacing.Sleep(ctx, shortagePoll) != nil {
 			return translate(err)
-		case <-time.After(shortagePoll):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"ringlog/extension"
 	"ringlog/group/redrive"
 	"ringlog/group/share"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -23,10 +24,8 @@ const (
 // coordinates. It returns when the gateway drains.
 func (g *Gateway) AdoptLetters() {
 	for pause := adoptInterval; ; {
-		select {
-		case <-g.draining.Done():
+		if pacing.Sleep(g.draining, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 		if g.Broker.Image().Finalized(meta.FeatureDeadList) {
 			g.adoptAll()

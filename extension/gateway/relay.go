@@ -13,6 +13,7 @@ import (
 	"ringlog/cluster/rpc"
 	"ringlog/frontend"
 	"ringlog/frontend/security"
+	"ringlog/internal/base/pacing"
 )
 
 var errRelayPanicked = errors.New("internal error; see the broker's log")
@@ -100,10 +101,7 @@ func (g *Gateway) serveRelay(ctx context.Context, request relayRequest) (respons
 		if response, err = conn.await(ctx); err != nil {
 			return err
 		}
-		select { // no connection remains to be muted, so a quota delays the response
-		case <-time.After(conn.user.Throttle()):
-		case <-ctx.Done():
-		}
+		pacing.Sleep(ctx, conn.user.Throttle()) // no connection remains to be muted, so a quota delays the response
 		return nil
 	})
 	return response, err

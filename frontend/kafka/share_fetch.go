@@ -22,6 +22,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group/queuetag"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -41,10 +42,7 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 	watch, _ := queuetag.Get[queuetag.Watch](&asked.UnknownTags)
 	s, partitions, err := c.enterShareSession(asked, watchedPartitions(watch), &fetched.acks)
 	if errors.Is(err, broker.ErrShareSessionLimit) { // clients try again at once
-		select {
-		case <-time.After(min(wait, time.Second)):
-		case <-ctx.Done():
-		}
+		pacing.Sleep(ctx, min(wait, time.Second))
 	}
 	if err != nil {
 		answer.ErrorCode, answer.ErrorMessage = c.answerTo(err)

@@ -11,6 +11,7 @@ import (
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/group/share"
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )
@@ -150,10 +151,7 @@ func (c *call) fetchJobs(ctx context.Context, session *broker.ShareSession, requ
 	}
 	if pause > 0 {
 		session.DeclineOffer()
-		select {
-		case <-time.After(min(pause, fetch.Wait)):
-		case <-ctx.Done():
-		}
+		pacing.Sleep(ctx, min(pause, fetch.Wait))
 		return false
 	}
 	records := session.Fetch(ctx, fetch)

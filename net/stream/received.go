@@ -21,6 +21,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -115,10 +117,7 @@ func (c *connection) AwaitReceived(ctx context.Context) error {
 		case waited < receiptSpinTime:
 			runtime.Gosched()
 		default:
-			select {
-			case <-time.After(min(waited/receiptPollDivisor, receiptPollMax)):
-			case <-ctx.Done():
-			}
+			pacing.Sleep(ctx, min(waited/receiptPollDivisor, receiptPollMax))
 		}
 	}
 }

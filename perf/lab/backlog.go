@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/chart"
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -73,7 +73,7 @@ func (r *run) drainBacklog(ctx context.Context) (drain Drain) {
 	start, warmUp := time.Now(), r.produce.records()
 	drain.BacklogRecords = b.records + warmUp
 	close(b.released)
-	for !drain.CaughtUp && time.Since(start) < r.job.Duration.Duration && pacer.Sleep(ctx, drainPollInterval) == nil {
+	for !drain.CaughtUp && time.Since(start) < r.job.Duration.Duration && pacing.Sleep(ctx, drainPollInterval) == nil {
 		drain.advance(time.Since(start).Seconds(), r.produce.records()-warmUp, r.consume.records()/int64(r.job.Groups), b.recordBytes)
 	}
 	return drain

@@ -16,8 +16,8 @@ import (
 
 	"ringlog/admin/stalladmin"
 	"ringlog/internal/base/chart"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
-	"ringlog/perf/pacer"
 )
 
 // ErrTooLarge means that the cluster cannot hold a workload.
@@ -71,7 +71,7 @@ func (w Workload) checkSpace(ctx context.Context, readFree func() (bytes float64
 		if !known || needed <= free {
 			return nil
 		}
-		if free <= before || pacer.Sleep(ctx, reclaimWait) != nil {
+		if free <= before || pacing.Sleep(ctx, reclaimWait) != nil {
 			return fmt.Errorf("%w: %s needs %s GB for %d replica(s), and the brokers' disks have %s GB free; add disks, or lower --set %[2]s=N",
 				ErrTooLarge, key, chart.Number(needed/1e9), w.Replicas, chart.Number(free/1e9))
 		}

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 // queueDriver is a system that stalls at first, and then serves capacity records per second in their order.
@@ -22,7 +22,7 @@ func (d queueDriver) Produce(ctx context.Context, job Job) error {
 	start := time.Now()
 	free := start.Add(d.stall)
 	for due := start; job.Length == 0 || due.Sub(start) < job.Length; {
-		if err := pacer.Sleep(ctx, max(0, time.Until(free), time.Until(due))+time.Duration(1e9/d.capacity)); err != nil {
+		if err := pacing.Sleep(ctx, max(0, time.Until(free), time.Until(due))+time.Duration(1e9/d.capacity)); err != nil {
 			return err
 		}
 		job.Completed(due, time.Now(), 1, 1)

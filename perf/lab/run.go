@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/perf"
 	"ringlog/perf/ending"
-	"ringlog/perf/pacer"
 	"ringlog/perf/watchdog"
 	"ringlog/perf/wiretap"
 )
@@ -40,7 +40,7 @@ func retryUntilDone(ctx context.Context, try func(context.Context) error) error 
 		if err == nil {
 			return nil
 		}
-		if ended := pacer.Sleep(ctx, pollInterval); ended != nil {
+		if ended := pacing.Sleep(ctx, pollInterval); ended != nil {
 			return fmt.Errorf("%w: %w", ended, err)
 		}
 	}
@@ -191,7 +191,7 @@ func (r *run) execute(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	if r.job.Groups > 0 {
-		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
+		_ = pacing.Sleep(ctx, coolDown) // the cause is returned below
 	}
 	r.summarise()
 	if ctx.Err() != nil {

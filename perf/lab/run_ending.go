@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/chart"
+	"ringlog/internal/base/pacing"
 	"ringlog/perf/ending"
-	"ringlog/perf/pacer"
 )
 
 // The limits of a run with a Disturbance, and of one in which the brokers paused.
@@ -77,7 +77,7 @@ func (t Target) TopicDeleted(ctx context.Context, topics ...string) bool {
 		if response, err := metadataRequest(topics).RequestWith(ctx, client); err == nil && slices.ContainsFunc(response.Topics, unknown) {
 			return true
 		}
-		if pacer.Sleep(ctx, pollInterval) != nil {
+		if pacing.Sleep(ctx, pollInterval) != nil {
 			break
 		}
 	}

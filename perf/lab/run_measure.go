@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ringlog/internal/base/chart"
+	"ringlog/internal/base/pacing"
 	"ringlog/perf"
-	"ringlog/perf/pacer"
 )
 
 // measure samples the run every second, replacing the samples of any earlier phase.
@@ -26,7 +26,7 @@ func (r *run) measure(ctx context.Context, phase string, duration time.Duration)
 	result.Started, result.Sample, result.Series = start, Sample{}, nil
 	for elapsed := time.Duration(0); elapsed < duration; {
 		next := min(elapsed.Truncate(time.Second)+time.Second, duration)
-		if pacer.Sleep(ctx, next-time.Since(start)) != nil {
+		if pacing.Sleep(ctx, next-time.Since(start)) != nil {
 			break
 		}
 		elapsed = time.Since(start)

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/stalladmin"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/resources"
-	"ringlog/perf/pacer"
 )
 
 // Evidence is what the generators and the brokers measured of themselves during a run.
@@ -53,7 +53,7 @@ func (kafkaTopics) watchBrokers(ctx context.Context, job Job, end time.Time) (br
 	for _, m := range missing {
 		gaps = append(gaps, fmt.Sprintf("no evidence from broker %d: %s", m.Broker, m.Error))
 	}
-	_ = pacer.Sleep(ctx, time.Until(end)) // either failure leaves gaps
+	_ = pacing.Sleep(ctx, time.Until(end)) // either failure leaves gaps
 	last, _, _ := read()
 	for _, id := range slices.Sorted(maps.Keys(first)) {
 		if use, ok := last[id].Since(first[id]); ok {

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/perf"
-	"ringlog/perf/pacer"
 )
 
 const (
@@ -85,7 +85,7 @@ func (s *sockets) watch(ctx context.Context, end time.Time) SendQueues {
 	var sum socketState
 	var samples, backlogged float64
 	start, before := time.Now(), s.read()
-	for time.Now().Before(end) && pacer.Sleep(ctx, min(time.Until(end), max(socketInterval, time.Duration(len(before))*pausePerSocket))) == nil {
+	for time.Now().Before(end) && pacing.Sleep(ctx, min(time.Until(end), max(socketInterval, time.Duration(len(before))*pausePerSocket))) == nil {
 		states, queued := s.read(), 0.0
 		for socket, now := range states {
 			then := before[socket]

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 // WorkersMax bounds Worker.Count.
@@ -84,7 +84,7 @@ func (r *run) awaitStart(ctx context.Context) {
 		return
 	}
 	r.progress(fmt.Sprintf("worker %d of %d starts in %v; %s", k.Index, k.Count, max(0, wait).Round(time.Millisecond), clock))
-	_ = pacer.Sleep(ctx, wait) // the caller checks ctx
+	_ = pacing.Sleep(ctx, wait) // the caller checks ctx
 }
 
 // remainingWarmUp ends the warm-up of all workers together, however long their producers took to connect.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 func TestDriversRejectKeysTheyCannotHonor(t *testing.T) {
@@ -79,7 +79,7 @@ type drainDriver struct{ Bare }
 
 func (drainDriver) Produce(ctx context.Context, job Job) error {
 	job.Started(0)
-	for start := time.Now(); time.Since(start) < job.Length && pacer.Sleep(ctx, 10*time.Millisecond) == nil; {
+	for start := time.Now(); time.Since(start) < job.Length && pacing.Sleep(ctx, 10*time.Millisecond) == nil; {
 		job.Completed(time.Now(), time.Now(), 10, 0)
 	}
 	return nil
@@ -87,7 +87,7 @@ func (drainDriver) Produce(ctx context.Context, job Job) error {
 
 func (drainDriver) Consume(ctx context.Context, job Job) error {
 	job.Started(0)
-	for job.backlog.awaitRelease(ctx); pacer.Sleep(ctx, 10*time.Millisecond) == nil; {
+	for job.backlog.awaitRelease(ctx); pacing.Sleep(ctx, 10*time.Millisecond) == nil; {
 		job.Completed(time.Time{}, time.Now(), 30, 0)
 	}
 	return ctx.Err()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/fsinfo"
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 // reserveBytes is more than a fast disk writes in spaceInterval.
@@ -21,7 +21,7 @@ func watchSpace(ctx context.Context, dir string, reserve int64) error {
 		if info, err := fsinfo.Of(dir); err == nil && info.TotalBytes > 0 && info.FreeBytes < reserve {
 			return fmt.Errorf("%s has only %d MiB free: lower --duration, use --set retention_bytes=N, or choose another --data-dir", dir, info.FreeBytes>>20)
 		}
-		if err := pacer.Sleep(ctx, spaceInterval); err != nil {
+		if err := pacing.Sleep(ctx, spaceInterval); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -67,7 +67,7 @@ func (n namespace) observe(ctx context.Context, period time.Duration, stats *tcp
 		return err
 	}
 	for i := range time.Duration(socketSamples) {
-		if err := pacer.Sleep(ctx, period*(i+1)/socketSamples-time.Since(began)); err != nil {
+		if err := pacing.Sleep(ctx, period*(i+1)/socketSamples-time.Since(began)); err != nil {
 			return err
 		}
 		text, err := n.output(ctx, "ss", "--tcp", "--info", "--numeric", "--no-header", "--oneline", "state", "established")

@@ -8,6 +8,8 @@ package pacer
 import (
 	"context"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -30,7 +32,7 @@ func New(gap time.Duration) Pacer { return Pacer{spin: min(spinMax, gap/10)} }
 // Wait returns at due, or with an error if ctx ends first.
 func (p *Pacer) Wait(ctx context.Context, due time.Time) error {
 	if wait := time.Until(due); wait > preciseMax {
-		if err := Sleep(ctx, wait-preciseMax/2); err != nil {
+		if err := pacing.Sleep(ctx, wait-preciseMax/2); err != nil {
 			return err
 		}
 	}
@@ -46,12 +48,3 @@ func (p *Pacer) Wait(ctx context.Context, due time.Time) error {
 
 // Close releases the pacer's timer.
 func (p *Pacer) Close() { p.timer.close() }
-
-// Sleep is a cancellable time.Sleep.
-func Sleep(ctx context.Context, duration time.Duration) error {
-	select {
-	case <-time.After(duration):
-	case <-ctx.Done():
-	}
-	return context.Cause(ctx)
-}

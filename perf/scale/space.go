@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/fsinfo"
-	"ringlog/perf/pacer"
+	"ringlog/internal/base/pacing"
 )
 
 const spaceInterval = 250 * time.Millisecond
@@ -26,7 +26,7 @@ func checkFreeSpace(dir string, limit int64) error {
 // watchSpace returns when ctx ends or the files under dir exceed the limit.
 func watchSpace(ctx context.Context, dir string, limit int64) error {
 	for usedBytes(dir) <= limit {
-		if err := pacer.Sleep(ctx, spaceInterval); err != nil {
+		if err := pacing.Sleep(ctx, spaceInterval); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/perf/lab"
 )
 
@@ -125,7 +126,7 @@ func (t *Trial) measure(ctx context.Context, w lab.Workload, cluster *devcluster
 		if inUseBefore, err = shardsInUse(ctx, cluster.Nodes); err != nil {
 			return err
 		}
-		if err := devcluster.Sleep(ctx, period-time.Since(began)); err != nil {
+		if err := pacing.Sleep(ctx, period-time.Since(began)); err != nil {
 			return err
 		}
 		t.DiskBusy = min(1, float64(lab.DeviceBusyTime(dir)-before)/float64(time.Since(began)))

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"ringlog/engine"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -124,7 +125,7 @@ func (s *Store) publish(h *header, staged string) (id string, err error) {
 		}
 		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && !other.weakerThan(h) && other.intact()) && s.pin(other.ID) {
 			// A process that was killed may have renamed it without an fsync.
-			return "", syncDirectory(filepath.Dir(other.Directory))
+			return "", datadir.Sync(filepath.Dir(other.Directory))
 		}
 		if err == nil && other.ID == h.ID {
 			h.pinned = true
@@ -174,7 +175,7 @@ func (s *Store) strengthen(h *header) error {
 			return fmt.Errorf("entry %s was evicted meanwhile", h.ID) // the next attempt replaces it
 		}
 		stored.Reason, stored.Accepted, stored.pinned = h.Reason, h.Accepted, true
-		return errors.Join(s.save(stored), syncDirectory(filepath.Dir(stored.Directory)))
+		return errors.Join(s.save(stored), datadir.Sync(filepath.Dir(stored.Directory)))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -65,7 +66,7 @@ func (s *Store) evict(id string, cause Cause) error {
 		}
 		s.put(h)
 		s.reportEviction(h)
-		return errors.Join(syncDirectory(filepath.Dir(from)), removeBatches(h.Directory), h.write(h.Directory))
+		return errors.Join(datadir.Sync(filepath.Dir(from)), removeBatches(h.Directory), h.write(h.Directory))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -138,18 +139,10 @@ func syncAndClose(file *os.File, err error) error {
 	return err
 }
 
-func syncDirectory(path string) error {
-	directory, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return syncAndClose(directory, nil)
-}
-
 // renameDurably renames within one directory.
 func renameDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	return syncDirectory(filepath.Dir(to))
+	return datadir.Sync(filepath.Dir(to))
 }

@@ -42,7 +42,7 @@ func KeepTail(tail engine.TornTail) error {
 	}
 	kept, copied, err := earlierTails(filepath.Join(root, name))
 	if err == nil && len(copied) > 0 {
-		err = syncDirectory(root)
+		err = datadir.Sync(root)
 	}
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func KeepTail(tail engine.TornTail) error {
 		err = scanPrefix(path, size, start, limit, write)
 	}
 	if err = errors.Join(err, w.closeFile()); err == nil && w.bytes > 0 {
-		if err = errors.Join(syncDirectory(w.directory), syncDirectory(filepath.Dir(root))); err == nil {
+		if err = errors.Join(datadir.Sync(w.directory), datadir.Sync(filepath.Dir(root))); err == nil {
 			err = renameDurably(w.directory, kept)
 		}
 	}
@@ -101,7 +101,7 @@ func keepRestored(tail engine.TornTail, name string) error {
 		err = os.Link(filepath.Join(tail.Directory, tail.Files[i]), filepath.Join(staged, tail.Files[i]))
 	}
 	if err == nil {
-		err = errors.Join(syncDirectory(staged), syncDirectory(filepath.Dir(tail.Directory)))
+		err = errors.Join(datadir.Sync(staged), datadir.Sync(filepath.Dir(tail.Directory)))
 	}
 	if err == nil {
 		err = renameDurably(staged, kept)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -25,7 +26,7 @@ func MarkUnfinished(directory string, source meta.LogID) error {
 	if err := syncAndClose(file, err); err != nil {
 		return err
 	}
-	return syncDirectory(directory)
+	return datadir.Sync(directory)
 }
 
 // MarkFinished durably removes the mark, if there is one.
@@ -38,7 +39,7 @@ func MarkFinished(directory string) error {
 	} else if err != nil {
 		return err
 	}
-	return syncDirectory(directory)
+	return datadir.Sync(directory)
 }
 
 // Unfinished returns the source of a log that has a readable mark.

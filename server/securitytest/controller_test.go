@@ -22,10 +22,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"ringlog/admin/drill/devcluster"
 	"ringlog/cluster/peer"
 	"ringlog/internal/auth/clientauth"
 	"ringlog/internal/auth/devcert"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/porttest"
 	"ringlog/server"
 	"ringlog/test/kit/testenv"
@@ -199,7 +199,7 @@ func TestControllerWithoutTheBrokersAuthorizer(t *testing.T) {
 			check(kerr.ErrorForCode(must(kmsg.NewPtrDescribeQuorumRequest().RequestWith(f.ctx, open)).ErrorCode))
 			f.allowDescribe(f.client(f.sasl, c.login(f, "admin")), "User:other")
 			for f.describeQuorum(node) == nil { // until the controller has applied the ACL
-				check(devcluster.Sleep(f.ctx, 50*time.Millisecond))
+				check(pacing.Sleep(f.ctx, 50*time.Millisecond))
 			}
 			if _, err := open.Request(f.ctx, kmsg.NewPtrDescribeQuorumRequest()); err == nil {
 				t.Error("an open connection is served after the first ACL")

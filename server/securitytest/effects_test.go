@@ -18,6 +18,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 	"ringlog/record"
@@ -208,7 +209,7 @@ func (e *effects) changeGroups() {
 	responseText(e.observer, e.requestWith(kmsg.SyncGroup, 2, member))
 	for !strings.Contains(responseText(e.observer, classic), `"State":"Empty"`) {
 		responseText(e.alice, e.requestWith(kmsg.Heartbeat, 2, member))
-		check(devcluster.Sleep(e.ctx, 20*time.Millisecond))
+		check(pacing.Sleep(e.ctx, 20*time.Millisecond))
 	}
 
 	e.kafka(kmsg.DeleteGroups, 1, nil, classic, `"State":"Dead"`)

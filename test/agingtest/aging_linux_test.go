@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -95,7 +96,7 @@ func TestAging(t *testing.T) {
 		load.Go(func() { r.drive(ctx, w) })
 	}
 	load.Go(func() { r.restartInTurn(ctx) })
-	for devcluster.Sleep(ctx, sampleInterval) == nil {
+	for pacing.Sleep(ctx, sampleInterval) == nil {
 		r.record(r.sample())
 	}
 	r.judge(errors.Is(ctx.Err(), context.DeadlineExceeded))
@@ -138,7 +139,7 @@ func (r *run) createTopic(name string, partitions int, settings ...string) *topi
 // restartInTurn stops and kills nodes 2 and 3, one at a time.
 func (r *run) restartInTurn(ctx context.Context) {
 	interval := min(*duration/15, 2*time.Minute)
-	for n := 0; devcluster.Sleep(ctx, interval-r.age()%interval) == nil; n++ {
+	for n := 0; pacing.Sleep(ctx, interval-r.age()%interval) == nil; n++ {
 		if err := r.AwaitInSync(ctx); err != nil {
 			r.t.Logf("%s restart skipped: %v", r.age(), err)
 		} else if err := r.restart(r.Nodes[1+n/2%2], n%2 == 1); err != nil {
@@ -223,7 +224,7 @@ func (r *run) checkRecords() {
 	r.follow(r.table, 0)
 	for _, t := range []*topic{r.dense, r.slow, r.small, r.table, r.events} {
 		sum := t.tally()
-		for advanced := time.Now(); sum.lost > 0 && time.Since(advanced) < devcluster.Timeout && devcluster.Sleep(r.t.Context(), time.Second) == nil; {
+		for advanced := time.Now(); sum.lost > 0 && time.Since(advanced) < devcluster.Timeout && pacing.Sleep(r.t.Context(), time.Second) == nil; {
 			if now := t.tally(); now != sum {
 				sum, advanced = now, time.Now()
 			}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // A workload repeats a round at a fixed rate, so that the number of live names depends little on the machine's load.
@@ -193,7 +193,7 @@ func (r *run) follow(t *topic, pause time.Duration) {
 	next := make([]int64, t.partitions)
 	r.readers.Go(func() {
 		defer client.Close()
-		for devcluster.Sleep(r.t.Context(), pause) == nil {
+		for pacing.Sleep(r.t.Context(), pause) == nil {
 			client.PollFetches(r.t.Context()).EachRecord(func(record *kgo.Record) {
 				if record.Offset >= next[record.Partition] {
 					next[record.Partition] = record.Offset + 1

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/record"
 	"ringlog/test/kit/testenv"
 )
@@ -48,7 +49,7 @@ func TestLargeDecompressedRecords(t *testing.T) {
 	expect(s, "compaction", devcluster.Await(s.context(), "a dropped record", func(ctx context.Context) error {
 		if s.broker.Metric("ringlog_engine_compaction_dropped_records_total") == 0 {
 			replace()
-			return errors.Join(errors.New("none"), devcluster.Sleep(ctx, 3*time.Second))
+			return errors.Join(errors.New("none"), pacing.Sleep(ctx, 3*time.Second))
 		}
 		return nil
 	}), nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 // receiver is a consumer, and what it has returned.
@@ -48,7 +49,7 @@ func (a *actor) consumerConfig(topics ...string) client.ConsumerConfig {
 func (a *actor) newReceiver(config client.ConsumerConfig) *receiver {
 	c := &receiver{actor: a, name: a.nextName(), created: time.Now(), config: config, callbacks: new(atomic.Int64)}
 	c.pollTimeout = pick(a.dice, 100*time.Millisecond, time.Second, 5*time.Second, 5*time.Second)
-	for ; a.active(); pause(a.ctx, time.Second) {
+	for ; a.active(); pacing.Sleep(a.ctx, time.Second) {
 		err := a.call("NewConsumer", 4*a.config.RetryTimeout, func(ctx context.Context) (err error) {
 			c.consumer, err = a.client.NewConsumer(ctx, config)
 			return err

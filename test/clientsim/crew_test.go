@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -243,7 +244,7 @@ func (c *crew) handle(ctx context.Context, h *hand, delivered client.Job) error 
 	if !runs {
 		return nil
 	}
-	completed := s.takes == 0 || pause(ctx, s.takes)
+	completed := s.takes == 0 || pacing.Sleep(ctx, s.takes) == nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h.running == h.config.Concurrency {

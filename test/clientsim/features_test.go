@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 type recordKey struct{}
@@ -133,7 +134,7 @@ func (m *member) commitInBackground() (stop func()) {
 	consumer := m.consumer
 	var running sync.WaitGroup
 	running.Go(func() {
-		for r := m.world.dice(m.name + " commits"); pause(ctx, r.between(100*time.Millisecond, 10*time.Second)); {
+		for r := m.world.dice(m.name + " commits"); pacing.Sleep(ctx, r.between(100*time.Millisecond, 10*time.Second)) == nil; {
 			var offsets map[client.TopicPartition]int64
 			m.world.ledger.locked(func() { offsets = maps.Clone(m.finished) })
 			m.world.checkError(m.name, "CommitOffsets on another goroutine", consumer.CommitOffsets(ctx, offsets))

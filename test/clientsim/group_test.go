@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 const readersGroup = "readers"
@@ -307,7 +308,7 @@ func tailRole(p *process, name string) role {
 				a.think(20 * time.Second)
 			}
 			for kept := false; polls && a.active() && (a.world.calm.Load() || kept || !a.dice.chance(10)); {
-				if stalls && !kept && a.dice.chance(30) && pause(a.ctx, 2*config.MaxPollInterval) { // the member has left
+				if stalls && !kept && a.dice.chance(30) && pacing.Sleep(a.ctx, 2*config.MaxPollInterval) == nil { // the member has left
 					deleted, kept = true, true // only this consumer still knows the offsets
 					a.world.deleteGroup(name)
 				}

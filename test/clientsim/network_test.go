@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -99,7 +101,7 @@ func (h *host) connect(ctx context.Context, node int) (near, far *socket, err er
 	}
 	state := *r
 	h.Unlock()
-	if !pause(ctx, 2*state.latency+100*time.Microsecond) {
+	if pacing.Sleep(ctx, 2*state.latency+100*time.Microsecond) != nil {
 		return nil, nil, ctx.Err()
 	}
 	if state.refused > 0 {

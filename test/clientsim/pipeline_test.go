@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 const pipelineGroup = "pipeline"
@@ -206,7 +207,7 @@ func (x *pipeline) startOver(cause error) {
 	}
 	x.rewind()
 	if !isAny(cause, context.DeadlineExceeded, client.ErrFenced, client.ErrTransactionState) {
-		pause(x.ctx, time.Second)
+		pacing.Sleep(x.ctx, time.Second)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -145,7 +146,7 @@ func (p *process) live(ctx context.Context) {
 			r.play(ctx, stop, number)
 		} else {
 			stop()
-			pause(ctx, time.Second)
+			pacing.Sleep(ctx, time.Second)
 		}
 	}
 }
@@ -181,7 +182,7 @@ func (r *run) play(ctx context.Context, stop func(), number int) {
 		name := fmt.Sprint(r.name, "abc"[i:i+1], number)
 		actors.Go(func() { role(&actor{run: r, name: name, dice: w.dice(name)}) })
 	}
-	if !r.dice.chance(25+r.careless) || pause(ctx, r.dice.between(0, 40*time.Second)) && w.calm.Load() {
+	if !r.dice.chance(25+r.careless) || pacing.Sleep(ctx, r.dice.between(0, 40*time.Second)) == nil && w.calm.Load() {
 		<-ctx.Done()
 		w.closed.check(w)
 	}
@@ -239,7 +240,7 @@ func (a *actor) errs() bool { return a.dice.chance(a.careless) && !a.world.calm.
 func (a *actor) active() bool { return a.ctx.Err() == nil && a.closing.Load() == nil }
 
 // think lets some time pass between two steps.
-func (a *actor) think(most time.Duration) { pause(a.ctx, a.dice.between(0, most)) }
+func (a *actor) think(most time.Duration) { pacing.Sleep(a.ctx, a.dice.between(0, most)) }
 
 func (a *actor) nextName() string {
 	a.objects++
@@ -375,7 +376,7 @@ func (a *actor) checkError(what string, err error) {
 	a.failures = append(a.failures, time.Now())
 	if n := len(a.failures); n > failuresPerSecondMax && time.Since(a.failures[n-failuresPerSecondMax]) < time.Second {
 		a.world.failf("busy loop", "%s of %s fails without waiting: %v", what, a.name, err)
-		pause(a.ctx, time.Second)
+		pacing.Sleep(a.ctx, time.Second)
 	}
 }
 

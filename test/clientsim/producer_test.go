@@ -13,6 +13,7 @@ import (
 
 	"ringlog/admin/drill/history"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -61,7 +62,7 @@ func (a *actor) newSender(config client.ProducerConfig) *sender {
 	a.mu.Lock()
 	a.origins = append(a.origins, s.origin)
 	a.mu.Unlock()
-	for ; a.active(); pause(a.ctx, time.Second) {
+	for ; a.active(); pacing.Sleep(a.ctx, time.Second) {
 		err := a.call("NewProducer", a.config.RetryTimeout, func(ctx context.Context) (err error) {
 			s.producer, err = a.client.NewProducer(ctx, config)
 			return err
@@ -314,7 +315,7 @@ func (s *sender) step() bool {
 	case choice < 8 && !s.world.routine && s.txn == nil && s.config.Acks == client.AcksAll && s.config.DeliveryTimeout < time.Minute:
 		s.outliveOlderRecord()
 	case choice < 8 && s.world.routine:
-		if err = s.produceKeyed(waiting); err == nil && pause(s.ctx, producerPauseMin+time.Second) {
+		if err = s.produceKeyed(waiting); err == nil && pacing.Sleep(s.ctx, producerPauseMin+time.Second) == nil {
 			err = cmp.Or(s.produceKeyed(withFlush), s.produceKeyed(withFlush))
 		}
 	case choice < 50:
@@ -378,7 +379,7 @@ func (s *sender) outliveOlderRecord() {
 	for i := range results {
 		flushes.Go(func() { results[i] = s.producer.Flush(s.ctx) })
 	}
-	pause(s.ctx, 1500*time.Millisecond)
+	pacing.Sleep(s.ctx, 1500*time.Millisecond)
 	_ = s.produceKeyed(waiting)
 	flushes.Wait()
 	if (results[0] == nil) != (results[1] == nil) && s.active() {
@@ -406,7 +407,7 @@ func (s *sender) burst() error {
 // recover reports whether the producer has stored a record. Only a transactional one may have to be replaced for that.
 func (s *sender) recover() bool {
 	_ = s.flush() // its records may have been sent during the faults
-	for began := time.Now(); s.active(); pause(s.ctx, time.Second) {
+	for began := time.Now(); s.active(); pacing.Sleep(s.ctx, time.Second) {
 		err := s.produce(s.newSend(eventsTopic, 10), waiting)
 		if s.txn != nil && err == nil {
 			err = s.commit()

@@ -18,6 +18,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/frontend/security"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/testenv"
 )
 
@@ -301,21 +302,11 @@ func (d dice) between(least, most time.Duration) time.Duration {
 
 func pick[T any](d dice, choices ...T) T { return choices[d.IntN(len(choices))] }
 
-// pause waits for d and reports whether ctx is still active.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
-}
-
 func finishesWithin(limit time.Duration, task func()) bool {
 	done, finish := context.WithCancel(context.Background())
 	go func() {
 		defer finish()
 		task()
 	}()
-	return !pause(done, limit)
+	return pacing.Sleep(done, limit) != nil
 }

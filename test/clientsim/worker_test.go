@@ -11,6 +11,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 const queueGroup = "queue"
@@ -30,7 +31,7 @@ func workerRole(p *process, name string) role {
 		return missing
 	})
 	return func(a *actor) {
-		for ; a.active(); pause(a.ctx, time.Second) {
+		for ; a.active(); pacing.Sleep(a.ctx, time.Second) {
 			a.work()
 		}
 	}
@@ -113,7 +114,7 @@ func (a *actor) handle(ctx context.Context, name string, job client.Job) error {
 		case "hangs":
 			<-time.After(hangMax - r.between(0, hangMax))
 		case "is slow":
-			if !pause(ctx, hangMax) {
+			if pacing.Sleep(ctx, hangMax) != nil {
 				return context.Cause(ctx)
 			}
 		}

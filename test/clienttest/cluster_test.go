@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -20,12 +20,12 @@ func startFailingCluster(t *testing.T) *ringlogtest.Broker {
 	t.Cleanup(killer.Wait)
 	killer.Go(func() {
 		ctx, victim := t.Context(), cluster.Nodes[2]
-		if devcluster.Sleep(ctx, 5*time.Second) != nil {
+		if pacing.Sleep(ctx, 5*time.Second) != nil {
 			return
 		}
 		t.Logf("killing node %d", victim.ID)
 		victim.Kill()
-		if devcluster.Sleep(ctx, 10*time.Second) != nil {
+		if pacing.Sleep(ctx, 10*time.Second) != nil {
 			return
 		}
 		if err := victim.Launch(); err != nil {

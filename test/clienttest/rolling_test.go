@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -42,7 +43,7 @@ func startRollingCluster(t *testing.T) *ringlogtest.Broker {
 	roller.Go(func() {
 		ctx := t.Context()
 		for _, node := range cluster.Nodes {
-			if devcluster.Sleep(ctx, 3*time.Second) != nil {
+			if pacing.Sleep(ctx, 3*time.Second) != nil {
 				return
 			}
 			t.Logf("restarting node %d", node.ID)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -81,7 +81,7 @@ func expectExactSequence(t *testing.T, backlog int, program func(brokers string)
 		feed(n + 1)
 	}
 	go func() {
-		for n := backlog + 1; devcluster.Sleep(ctx, 10*time.Millisecond) == nil; n++ {
+		for n := backlog + 1; pacing.Sleep(ctx, 10*time.Millisecond) == nil; n++ {
 			feed(n)
 		}
 	}()

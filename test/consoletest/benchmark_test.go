@@ -18,7 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -69,7 +69,7 @@ func BenchmarkPages(b *testing.B) {
 	s.await("the samples of all groups", func() error {
 		var list struct{ Groups []struct{ Lag *int64 } }
 		if err := s.get(0, "groups?sort=lag&limit=1", &list); err != nil || len(list.Groups) == 0 || list.Groups[0].Lag == nil {
-			_ = devcluster.Sleep(ctx, time.Second)
+			_ = pacing.Sleep(ctx, time.Second)
 			return fmt.Errorf("a group is not sampled: %v", err)
 		}
 		return nil
@@ -80,7 +80,7 @@ func BenchmarkPages(b *testing.B) {
 	took := map[string][]float64{}
 	for range *rounds {
 		for _, batch := range batches {
-			must(b, devcluster.Sleep(ctx, 3100*time.Millisecond))
+			must(b, pacing.Sleep(ctx, 3100*time.Millisecond))
 			for _, page := range batch {
 				began := time.Now()
 				text, err := body(http.Get(s.ui(page)))
@@ -118,7 +118,7 @@ func poll(ctx context.Context, b *testing.B, address string, pause time.Duration
 		if cursor := tailCursor.FindSubmatch(text); cursor != nil {
 			since = "&since=" + string(cursor[1])
 		}
-		if devcluster.Sleep(ctx, pause*time.Duration(max(factor, 1))) != nil {
+		if pacing.Sleep(ctx, pause*time.Duration(max(factor, 1))) != nil {
 			return
 		}
 	}
@@ -139,7 +139,7 @@ func BenchmarkOverhead(b *testing.B) {
 				pause = time.Second
 			}
 			open.Go(func() {
-				if devcluster.Sleep(ctx, *load/20) == nil { // once the load runs
+				if pacing.Sleep(ctx, *load/20) == nil { // once the load runs
 					poll(ctx, b, "http://"+broker.AdminAddress+"/ui/"+page, pause)
 				}
 			})

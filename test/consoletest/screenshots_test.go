@@ -16,7 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 var (
@@ -35,7 +35,7 @@ func (s *site) shop() {
 	for topic, rate := range map[string]float64{"orders": 1500, "payments": 600, "page-views": 5000, "inventory": 80} {
 		s.create(topic, 6, map[string]*string{"retention.ms": new("3600000")})
 		running.Go(func() {
-			for id := 0; devcluster.Sleep(ctx, 100*time.Millisecond) == nil; {
+			for id := 0; pacing.Sleep(ctx, 100*time.Millisecond) == nil; {
 				for range int(rate / 10 * (1 + 0.35*math.Sin(time.Since(began).Seconds()/9))) {
 					id++
 					customer := int(math.Pow(5000, rand.Float64()*rand.Float64()))
@@ -48,7 +48,7 @@ func (s *site) shop() {
 	for i, reader := range [][2]string{{"billing", "orders"}, {"billing", "orders"}, {"fraud-check", "payments"}, {"analytics", "page-views"}, {"search-index", "inventory"}} {
 		consumer := s.client(kgo.ConsumerGroup(reader[0]), kgo.ConsumeTopics(reader[1]), kgo.ClientID(fmt.Sprint(reader[0], "-", i)), kgo.AutoCommitInterval(time.Second), kgo.FetchMinBytes(1<<16), kgo.FetchMaxWait(200*time.Millisecond))
 		running.Go(func() {
-			for devcluster.Sleep(ctx, 200*time.Millisecond) == nil {
+			for pacing.Sleep(ctx, 200*time.Millisecond) == nil {
 				consumer.PollRecords(ctx, map[bool]int{true: 30}[reader[0] == "fraud-check"])
 			}
 		})
@@ -71,7 +71,7 @@ func TestScreenshots(t *testing.T) {
 			s.finish(worker, kgo.AckReject)
 		}
 	}
-	must(t, devcluster.Sleep(context.Background(), *warmUp))
+	must(t, pacing.Sleep(context.Background(), *warmUp))
 	b := startBrowser(t)
 	for _, page := range []string{"overview", "topics", "topic?topic=orders", "topic-config?topic=orders", "hot-keys?topic=orders", "groups", "group?group=fraud-check",
 		"records?topic=orders&q=eur&columns=total", "record?topic=orders&offset=40", "latency", "clients", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "mirrors", "queues", "queue?group=mailer", "redrive?group=mailer",

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 var searchedMegabytes = flag.Int("searched-mb", 400, "MB of JSON in the search benchmarks; the default exceeds the broker's memory")
@@ -80,7 +80,7 @@ func BenchmarkSearch(b *testing.B) {
 			began, used := time.Now(), s.Metric(cpu)
 			running, stop := context.WithCancel(b.Context())
 			go func() { s.searchOrders(running, query[1]); stop() }()
-			for devcluster.Sleep(running, 200*time.Millisecond) == nil {
+			for pacing.Sleep(running, 200*time.Millisecond) == nil {
 				peakResident, peakReserved = max(peakResident, s.Metric(resident)), max(peakReserved, s.Metric(reserved))
 			}
 			rates, cpuRates = append(rates, megabytes/time.Since(began).Seconds()), append(cpuRates, megabytes/(s.Metric(cpu)-used))

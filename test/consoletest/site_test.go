@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
@@ -64,7 +65,7 @@ func awaitSlowly(t testing.TB, what string, check func() error) {
 	t.Helper()
 	var pause time.Duration
 	must(t, devcluster.Await(t.Context(), what, func(ctx context.Context) error {
-		if err := devcluster.Sleep(ctx, pause); err != nil {
+		if err := pacing.Sleep(ctx, pause); err != nil {
 			return err
 		}
 		pause = min(pause+200*time.Millisecond, time.Second)

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/history"
+	"ringlog/internal/base/pacing"
 )
 
 const streamPartitions = 2
@@ -90,7 +90,7 @@ func (s *stream) run(ctx context.Context, client *kgo.Client, random *rand.Rand)
 			return err
 		}
 		s.successes.Add(1)
-		if err := devcluster.Sleep(ctx, time.Duration(random.Int64N(int64(s.pauseMax)))); err != nil {
+		if err := pacing.Sleep(ctx, time.Duration(random.Int64N(int64(s.pauseMax)))); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/loopfs"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
@@ -144,8 +145,5 @@ func readAndCheck(t *testing.T, address string, subjects []*subject) {
 // pause lets the load run for a random time. It waits for nothing: the moment
 // of a kill is what the test draws.
 func pause(t *testing.T, atLeast, atMost time.Duration, random *rand.Rand) {
-	select {
-	case <-time.After(atLeast + time.Duration(random.Int64N(int64(atMost-atLeast)))):
-	case <-t.Context().Done():
-	}
+	pacing.Sleep(t.Context(), atLeast+time.Duration(random.Int64N(int64(atMost-atLeast))))
 }

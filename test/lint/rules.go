@@ -25,6 +25,7 @@ var rules = []Rule{
 	{"format", checkFormat},
 	{"package-comment", checkPackageComment},
 	{"file-length", checkFileLength},
+	{"copies", checkCopies},
 	{"test-sleep", checkTestSleep},
 	{"test-skip", checkTestSkip},
 	{"unfinished", checkUnfinished},

@@ -17,6 +17,7 @@ import (
 
 	"ringlog/admin/disks"
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/testenv"
 )
 
@@ -103,7 +104,7 @@ func TestKillsDuringDiskMoves(t *testing.T) {
 	loaded := make(chan error, 1)
 	go func() {
 		var err error
-		for err == nil && devcluster.Sleep(ctx, 10*time.Millisecond) == nil {
+		for err == nil && pacing.Sleep(ctx, 10*time.Millisecond) == nil {
 			records := make([]*kgo.Record, 8)
 			for i := range records {
 				records[i] = &kgo.Record{Topic: "orders", Value: []byte(value(acked.Load() + int64(i)))}

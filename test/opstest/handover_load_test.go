@@ -12,6 +12,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/rebalance"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/testenv"
 )
 
@@ -26,7 +27,7 @@ func TestPlannedLeaderChangesSucceedUnderLoad(t *testing.T) {
 	sent, done := 0, make(chan error, 1)
 	go func() {
 		var err error
-		for err == nil && devcluster.Sleep(ctx, time.Millisecond) == nil {
+		for err == nil && pacing.Sleep(ctx, time.Millisecond) == nil {
 			records := make([]*kgo.Record, 12)
 			for i := range records {
 				records[i] = &kgo.Record{Topic: "orders", Value: fmt.Append(nil, sent)}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
@@ -133,7 +134,7 @@ func (s *site) awaitCommand(what string, check func(context.Context) error) {
 	must(s.t, devcluster.Await(s.t.Context(), what, func(ctx context.Context) error {
 		err := check(ctx)
 		if err != nil {
-			_ = devcluster.Sleep(ctx, pause)
+			_ = pacing.Sleep(ctx, pause)
 			pause = min(2*pause, time.Second)
 		}
 		return err
@@ -203,7 +204,7 @@ func (s *site) load(topic string) (verify func()) {
 	var sent []string
 	go func() {
 		var err error
-		for err == nil && devcluster.Sleep(ctx, 5*time.Millisecond) == nil {
+		for err == nil && pacing.Sleep(ctx, 5*time.Millisecond) == nil {
 			sent = append(sent, fmt.Sprintf("%08d", len(sent)))
 			err = client.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Value: []byte(sent[len(sent)-1])}).FirstErr()
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
@@ -69,7 +70,7 @@ func startLaggingSite(t testing.TB, topics, partitions, groups int, settings ...
 	commits.Wait()
 	must(t, devcluster.Await(ctx, "the samples of all groups", func(context.Context) error {
 		if lag, err := clusterLag(s.Nodes[0]); err != nil || lag != groups*partitions {
-			_ = devcluster.Sleep(ctx, time.Duration(groups)*time.Second/5000) // leave the CPU to the brokers
+			_ = pacing.Sleep(ctx, time.Duration(groups)*time.Second/5000) // leave the CPU to the brokers
 			return fmt.Errorf("the total lag is %d: %v", lag, err)
 		}
 		return nil
@@ -179,7 +180,7 @@ func BenchmarkClusterLag(b *testing.B) {
 	}
 	for range 5 {
 		for i := range cases {
-			must(b, devcluster.Sleep(b.Context(), 3*time.Second))
+			must(b, pacing.Sleep(b.Context(), 3*time.Second))
 			began := time.Now()
 			cases[i].run()
 			cases[i].took = append(cases[i].took, time.Since(began).Seconds())

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // checkProbe returns an error unless a path responds with that status and text.
@@ -58,7 +59,7 @@ func TestRestartProbes(t *testing.T) {
 	}
 	throttle(kadm.SetConfig)
 	s.fill("orders", 100, 100_000)
-	must(t, devcluster.Sleep(ctx, time.Second)) // a follower that was level in the last half second is not throttled
+	must(t, pacing.Sleep(ctx, time.Second)) // a follower that was level in the last half second is not throttled
 	must(t, third.Start(ctx))
 	awaitProbe(t, third, "/healthz", 200, "serving")
 	const reason = "node 3 has 1 of 1 replicas out of sync, including orders-0"

@@ -20,6 +20,7 @@ import (
 	"ringlog/admin/drill/peerproxy"
 	"ringlog/admin/health"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/faultfs"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
@@ -299,7 +300,7 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 			in.meetDiskFault("device")
 			in.awaitFindings("disk is not responding")
 			in.victim.Pause()
-			must(in.t, devcluster.Sleep(in.t.Context(), 5*time.Second)) // the others ask it twice
+			must(in.t, pacing.Sleep(in.t.Context(), 5*time.Second)) // the others ask it twice
 			in.repair = func() { in.disk.Heal(); in.victim.Resume() }
 		}},
 		"failed fsync and then a crash": {says: "is fenced", disk: true, cause: func(in *incident) {

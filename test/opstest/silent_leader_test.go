@@ -15,6 +15,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/peerproxy"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -72,7 +73,7 @@ func silenceLeader(b *testing.B, freeze, soleReplica, leadsQuorum bool) (took fa
 		must(b, err)
 		return response.Topics[0].Partitions[0].Leader == old.ID
 	}
-	for end := time.Now().Add(3*time.Second + rand.N(2*time.Second)); leads() && time.Now().Before(end); _ = devcluster.Sleep(ctx, 5*time.Millisecond) {
+	for end := time.Now().Add(3*time.Second + rand.N(2*time.Second)); leads() && time.Now().Before(end); _ = pacing.Sleep(ctx, 5*time.Millisecond) {
 		write()
 		writeHealthy()
 	}
@@ -87,7 +88,7 @@ func silenceLeader(b *testing.B, freeze, soleReplica, leadsQuorum bool) (took fa
 		network.Cut(func(from, to int32) bool { return from == old.ID || to == old.ID })
 	}
 	producers.Go(func() { took.written = write() + write() }) // the first may precede the signal
-	for ; leads(); _ = devcluster.Sleep(ctx, 5*time.Millisecond) {
+	for ; leads(); _ = pacing.Sleep(ctx, 5*time.Millisecond) {
 		took.healthy = max(took.healthy, writeHealthy())
 	}
 	took.replaced = time.Since(began)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/faultfs"
 )
 
@@ -49,7 +50,7 @@ func (s *site) followedBy(quorumLeader bool) (*devcluster.Node, *kgo.Client) {
 
 // timeProduces sends acks=all records one at a time. It returns the longest wait, and when the last one over 250 ms ended.
 func (s *site) timeProduces(client *kgo.Client, d time.Duration) (longest, normalAfter time.Duration) {
-	for start := time.Now(); time.Since(start) < d; _ = devcluster.Sleep(s.t.Context(), 5*time.Millisecond) {
+	for start := time.Now(); time.Since(start) < d; _ = pacing.Sleep(s.t.Context(), 5*time.Millisecond) {
 		began := time.Now()
 		must(s.t, client.ProduceSync(s.t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 1000)}).FirstErr())
 		took := time.Since(began)

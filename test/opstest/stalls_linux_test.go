@@ -19,6 +19,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/stalladmin"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/stalls"
 	"ringlog/record"
 	"ringlog/test/kit/faultfs"
@@ -44,7 +45,7 @@ func (s *site) expectStall(cause string, atLeast time.Duration, inject func(leng
 	s.t.Helper()
 	s.injectUntil("a stall because of "+cause, func(length time.Duration) error {
 		inject(length)
-		must(s.t, devcluster.Sleep(s.t.Context(), stalls.Delay))
+		must(s.t, pacing.Sleep(s.t.Context(), stalls.Delay))
 		result := runJSON[stalladmin.Result](s, "stalls --limit 200")
 		at := slices.IndexFunc(result.Stalls, func(s stalls.Stall) bool { return s.Causes[0].Cause == cause && s.Seconds >= atLeast.Seconds() })
 		if at < 0 {
@@ -62,7 +63,7 @@ func (s *site) during(length time.Duration, end func(), requests ...func()) {
 	for _, request := range requests {
 		running.Go(request)
 	}
-	_ = devcluster.Sleep(s.t.Context(), length)
+	_ = pacing.Sleep(s.t.Context(), length)
 	end()
 	running.Wait()
 }
@@ -139,7 +140,7 @@ func TestStallsNameFaultsOfTheDisk(t *testing.T) {
 		met := disk.Met()
 		disk.Hang(faultfs.Write, "*") // blocks the submitting thread, but only with io_uring
 		s.during(length, disk.Heal, small, func() {
-			for disk.Met() == met && devcluster.Sleep(t.Context(), time.Millisecond) == nil {
+			for disk.Met() == met && pacing.Sleep(t.Context(), time.Millisecond) == nil {
 			}
 			large()
 		})
@@ -160,7 +161,7 @@ func TestStallsNameTheClientAndTheProcess(t *testing.T) {
 	s.expectStall("cpu", injected/3, func(length time.Duration) { // the request seems to wait for its bytes
 		_, err := conn.Write(frame[:100])
 		must(t, err)
-		must(t, devcluster.Sleep(t.Context(), length/8))
+		must(t, pacing.Sleep(t.Context(), length/8))
 		n.Pause()
 		s.during(length, n.Resume, func() { s.exchange(conn, frame[100:]) })
 	})

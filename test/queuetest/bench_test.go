@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/porttest"
 	"ringlog/internal/base/warmup"
 	"ringlog/record"
@@ -229,7 +230,7 @@ func BenchmarkOffsetCommit(b *testing.B) {
 		done := make(chan error, 1)
 		go func() {
 			var err error
-			for err == nil && (devcluster.Sleep(ctx, time.Millisecond) == nil || len(micros) == 0) {
+			for err == nil && (pacing.Sleep(ctx, time.Millisecond) == nil || len(micros) == 0) {
 				offsets := kadm.Offsets{benchTopic: {0: {Topic: benchTopic, At: int64(len(micros)), LeaderEpoch: -1}}}
 				began := time.Now()
 				err = admin.CommitAllOffsets(b.Context(), "bystander", offsets)

@@ -22,6 +22,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/queueadmin"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
@@ -176,7 +177,7 @@ func (r *faultRun) startProducer() (stop func() int) {
 	var failure error
 	next := 0
 	running.Go(func() {
-		for failure == nil && devcluster.Sleep(ctx, testenv.Volume(60*time.Millisecond, 20*time.Millisecond)) == nil {
+		for failure == nil && pacing.Sleep(ctx, testenv.Volume(60*time.Millisecond, 20*time.Millisecond)) == nil {
 			records := make([]*kgo.Record, 10)
 			for i := range records {
 				records[i], next = kgo.StringRecord(strconv.Itoa(next)), next+1

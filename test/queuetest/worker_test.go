@@ -13,6 +13,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/queueadmin"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
@@ -133,7 +134,7 @@ func (s site) testRenewal(t *testing.T) {
 	q := s.newQueue(t, "renewal", 1, fmt.Sprint("share.record.lock.duration.ms=", testenv.RacedTimeout.Milliseconds()))
 	q.produce("slow")
 	work(q, s.dial(q, client.Config{}), client.WorkerConfig{Concurrency: 2}, func(ctx context.Context, job client.Job) error {
-		if err := devcluster.Sleep(ctx, testenv.RacedTimeout*4/3); err != nil || job.Attempt != 1 {
+		if err := pacing.Sleep(ctx, testenv.RacedTimeout*4/3); err != nil || job.Attempt != 1 {
 			t.Errorf("attempt %d: %v", job.Attempt, err)
 		}
 		return nil

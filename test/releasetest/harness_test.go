@@ -16,6 +16,7 @@ import (
 
 	"ringlog/admin/clusterstatus"
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/porttest"
 	"ringlog/test/kit/ringlogtest"
 )
@@ -86,7 +87,7 @@ func awaitCommand(t *testing.T, what string, check func() error) {
 	t.Helper()
 	var pause time.Duration
 	await(t, what, func(ctx context.Context) error {
-		_ = devcluster.Sleep(ctx, pause) // await notices the end of the test
+		_ = pacing.Sleep(ctx, pause) // await notices the end of the test
 		pause = min(2*pause+200*time.Millisecond, 2*time.Second)
 		return check()
 	})

@@ -17,9 +17,9 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
 	"ringlog/broker/tier"
 	"ringlog/client"
+	"ringlog/internal/base/pacing"
 )
 
 var (
@@ -132,7 +132,7 @@ func (s *site) produceP99(name string) float64 {
 	latencies, payload, began := make([]time.Duration, *length/producePause), []byte(value(0)), time.Now()
 	for i := range latencies {
 		due := began.Add(time.Duration(i) * producePause)
-		check(s, devcluster.Sleep(s.ctx, time.Until(due)))
+		check(s, pacing.Sleep(s.ctx, time.Until(due)))
 		s.producer.Produce(s.ctx, &kgo.Record{Topic: name, Value: payload}, func(_ *kgo.Record, err error) {
 			if latencies[i] = time.Since(due); err != nil {
 				s.Error(err)
@@ -157,7 +157,7 @@ func (s *site) produceP99BesideUploads() float64 {
 		object = append(binary.BigEndian.AppendUint64(object, uint64(n)), value(0)...)
 	}
 	uploads.Go(func() {
-		for due := time.Now().Add(records * producePause / 2); devcluster.Sleep(ctx, time.Until(due)) == nil; due = due.Add(records * producePause) {
+		for due := time.Now().Add(records * producePause / 2); pacing.Sleep(ctx, time.Until(due)) == nil; due = due.Add(records * producePause) {
 			if err := s.store.Put(s.ctx, "control", bytes.NewReader(object)); err != nil {
 				s.Error(err)
 			}

@@ -19,6 +19,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/broker/tier"
 	"ringlog/broker/tier/objstore"
+	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
 )
@@ -206,7 +207,7 @@ func (s *site) awaitCommand(what string, done func(output string, err error) boo
 		if done(output, err) {
 			return nil
 		}
-		return errors.Join(errors.New(output), err, devcluster.Sleep(ctx, time.Second))
+		return errors.Join(errors.New(output), err, pacing.Sleep(ctx, time.Second))
 	}))
 }
 

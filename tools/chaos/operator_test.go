@@ -21,6 +21,7 @@ import (
 	"ringlog/admin/drill"
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/netns"
+	"ringlog/internal/base/pacing"
 )
 
 // archiveTopic is tiered, and keeps a second of records locally.
@@ -82,7 +83,7 @@ func (l *lab) swapStore(ctx context.Context, r *drill.Run, _ *rand.Rand) error {
 		ctx, cancel := context.WithTimeout(ctx, devcluster.Timeout)
 		defer cancel()
 		l.archived++
-		return errors.Join(client.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(l.archived-1))).FirstErr(), devcluster.Sleep(ctx, session))
+		return errors.Join(client.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(l.archived-1))).FirstErr(), pacing.Sleep(ctx, session))
 	}
 	original := l.store + ".original"
 	return inOrder(r.Settle, func() error { return createArchive(ctx, r) }, archive,

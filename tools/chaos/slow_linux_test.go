@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill"
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // slowDown lets a node run only briefly between pauses, which end before or after the limits for stalls and silence.
@@ -24,9 +24,9 @@ func slowDown(role drill.Role) drill.Step {
 		r.Log(fmt.Sprintf("node %d: repeated pauses of %v", node.ID, pause))
 		for range 2 * session / pause {
 			node.Pause()
-			_ = devcluster.Sleep(ctx, pause) // the next one reports a cancellation
+			_ = pacing.Sleep(ctx, pause) // the next one reports a cancellation
 			node.Resume()
-			if err := devcluster.Sleep(ctx, 50*time.Millisecond); err != nil {
+			if err := pacing.Sleep(ctx, 50*time.Millisecond); err != nil {
 				return err
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 const pollInterval = 50 * time.Millisecond
@@ -97,12 +97,12 @@ func (r *run) used(v view) (used []partition) {
 // settle waits until the serving brokers lead every partition and are in sync. Faults may prevent that, so it gives up
 // silently: if most voters are down, or if nothing has changed for longer than an election takes.
 func (r *run) settle() {
-	_ = devcluster.Sleep(r.ctx, time.Until(r.noticed)) // the caller checks the context
+	_ = pacing.Sleep(r.ctx, time.Until(r.noticed)) // the caller checks the context
 	var previous view
 	began, patience := time.Now(), 2*sessionTimeout
 	for changed := began; time.Since(changed) < patience && time.Since(began) < 6*sessionTimeout && len(r.serving()) > 0; {
 		v := r.view()
-		if r.settled(v) || !r.hasMajority() || devcluster.Sleep(r.ctx, 2*pollInterval) != nil {
+		if r.settled(v) || !r.hasMajority() || pacing.Sleep(r.ctx, 2*pollInterval) != nil {
 			return
 		}
 		if v.MetadataResponse != nil && !reflect.DeepEqual(v.partitions, previous.partitions) {

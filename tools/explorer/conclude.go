@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // Patience is counted in rounds, each of which runs the CLI and then pauses in proportion to the time that took. A slow
@@ -91,7 +91,7 @@ func (r *run) conclude() error {
 		default:
 			repeated = 0
 		}
-		if err := devcluster.Sleep(r.ctx, pause); err != nil {
+		if err := pacing.Sleep(r.ctx, pause); err != nil {
 			return fmt.Errorf("%w; last status: %s", err, r.describe(s))
 		}
 	}
@@ -125,7 +125,7 @@ func (r *run) giveUp(s status) {
 
 // heal repairs the hardware and the configuration, and starts every node. Destroyed data stays destroyed.
 func (r *run) heal() (err error) {
-	err = devcluster.Sleep(r.ctx, time.Until(r.noticed))
+	err = pacing.Sleep(r.ctx, time.Until(r.noticed))
 	r.setCuts(nil)
 	for _, n := range r.members() {
 		n.thaw()

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // isolationProbes is how often a write may time out before its partition counts as stalled.
@@ -23,7 +23,7 @@ func (r *run) isolate(s step) error {
 	if !alone || v.MetadataResponse == nil {
 		return nil
 	}
-	if err := devcluster.Sleep(r.ctx, sessionTimeout); err != nil {
+	if err := pacing.Sleep(r.ctx, sessionTimeout); err != nil {
 		return err
 	}
 	for _, p := range r.used(v) {
@@ -32,7 +32,7 @@ func (r *run) isolate(s step) error {
 			if err = r.probe(p, new(int64)); err == nil {
 				break
 			}
-			_ = devcluster.Sleep(r.ctx, sessionTimeout) // the caller checks the context
+			_ = pacing.Sleep(r.ctx, sessionTimeout) // the caller checks the context
 		}
 		if err != nil && r.ctx.Err() == nil {
 			r.findings = append(r.findings, finding{stalled, fmt.Sprintf("%v rejects acks=all while broker %d is cut off: %s", p, s.Nodes[0], oneLine(err.Error()))})

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/admin/drill/peerproxy"
+	"ringlog/internal/base/pacing"
 )
 
 // node is a process with its disks and the faults that are in effect on it.
@@ -147,9 +148,9 @@ func (n *node) slow(ctx context.Context) {
 	running.Go(func() {
 		for ctx.Err() == nil {
 			process.Pause()
-			_ = devcluster.Sleep(ctx, sessionTimeout/6)
+			_ = pacing.Sleep(ctx, sessionTimeout/6)
 			process.Resume()
-			_ = devcluster.Sleep(ctx, 15*time.Millisecond)
+			_ = pacing.Sleep(ctx, 15*time.Millisecond)
 		}
 	})
 	n.endSlow = func() { cancel(); running.Wait() }
@@ -167,7 +168,7 @@ func (n *node) suspend(ctx context.Context) (resume func()) {
 	frozen, slow := n.frozen, n.endSlow != nil
 	n.freeze()
 	for n.Running() && slices.ContainsFunc(glob(fmt.Sprint("/proc/", n.PID), "task", "*", "stat"), threadRuns) && ctx.Err() == nil {
-		_ = devcluster.Sleep(ctx, time.Millisecond)
+		_ = pacing.Sleep(ctx, time.Millisecond)
 	}
 	return func() {
 		if slow {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/wallclock"
 )
 
@@ -280,7 +281,7 @@ func (r *run) step(s step) error {
 	case Reconnect:
 		r.setCuts(nil)
 	case Wait:
-		return devcluster.Sleep(r.ctx, s.Duration)
+		return pacing.Sleep(r.ctx, s.Duration)
 	case Settle:
 		r.settle()
 	case CreateTopic, DeleteTopic, Configure, Churn, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, ResetQueue, Reassign:

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 const unmountedSuffix = ".unmounted"
@@ -172,7 +172,7 @@ func (r *run) exchange(nodes []*node, disk string) error {
 		return err
 	}
 	for began := time.Now(); slices.ContainsFunc(nodes, (*node).Running) && time.Since(began) < 2*sessionTimeout && r.ctx.Err() == nil; {
-		_ = devcluster.Sleep(r.ctx, pollInterval)
+		_ = pacing.Sleep(r.ctx, pollInterval)
 	}
 	for _, n := range nodes {
 		r.logf("  node %d: running=%t %s", n.ID, n.Running(), oneLine(n.lastWords()))

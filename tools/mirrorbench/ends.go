@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // catchUp reads the source's ends, and returns when the mirror has committed each. It polls only the partitions that
@@ -20,7 +20,7 @@ func catchUp(ctx context.Context, from, to *system, topic string, partitions int
 		all[id] = 0
 	}
 	wanted, err := from.ends(ctx, topic, all)
-	for ; err == nil; err = devcluster.Sleep(ctx, 10*time.Millisecond) {
+	for ; err == nil; err = pacing.Sleep(ctx, 10*time.Millisecond) {
 		has, err := to.ends(ctx, topic, wanted)
 		if maps.DeleteFunc(wanted, func(id int32, end int64) bool { return has[id] >= end }); err != nil || len(wanted) == 0 {
 			return err

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -143,7 +143,7 @@ func (b *bench) sampleLag(ctx context.Context, from, to *system, partitions int)
 		}
 		done(err)
 	}()
-	for devcluster.Sleep(loading, 100*time.Millisecond) == nil {
+	for pacing.Sleep(loading, 100*time.Millisecond) == nil {
 		began := time.Now()
 		if err := catchUp(ctx, from, to, "steady", partitions); err != nil {
 			return nil, err

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -181,7 +182,7 @@ func (s *system) await(ctx context.Context, topic string, count int64) (time.Tim
 		if has := s.records(ctx, topic); has >= count {
 			return time.Now(), has, nil
 		}
-		if err := devcluster.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := pacing.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return time.Time{}, 0, err
 		}
 	}

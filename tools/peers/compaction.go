@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/perf"
 	"ringlog/perf/lab"
-	"ringlog/perf/pacer"
 )
 
 const (
@@ -154,7 +154,7 @@ func (c *cluster) compact(ctx context.Context, topic string, finishedBytes int64
 			if left <= finishedBytes || time.Now().After(deadline) {
 				return nil
 			}
-			if err := pacer.Sleep(ctx, sizePollInterval); err != nil {
+			if err := pacing.Sleep(ctx, sizePollInterval); err != nil {
 				return err
 			}
 		}

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/perf"
 	"ringlog/perf/lab"
-	"ringlog/perf/pacer"
 )
 
 // awaitCleanup waits until a server has deleted a run's files, which Kafka does in the background, so that the next
@@ -17,7 +17,7 @@ import (
 func awaitCleanup(ctx context.Context, dir string, freeBefore uint64) {
 	const slack, idleMax = 32 << 20, 2 * time.Second
 	var most uint64
-	for grew := time.Now(); most+slack < freeBefore && time.Since(grew) < idleMax && pacer.Sleep(ctx, 100*time.Millisecond) == nil; {
+	for grew := time.Now(); most+slack < freeBefore && time.Since(grew) < idleMax && pacing.Sleep(ctx, 100*time.Millisecond) == nil; {
 		if free := freeBytes(dir); free > most+1<<20 {
 			most, grew = free, time.Now()
 		}
@@ -70,7 +70,7 @@ func awaitIdleDevice(ctx context.Context, dir string) bool {
 	const window = 200 * time.Millisecond
 	for range 150 {
 		before := lab.DeviceBusyTime(dir)
-		if pacer.Sleep(ctx, window) != nil || lab.DeviceBusyTime(dir)-before < window/20 {
+		if pacing.Sleep(ctx, window) != nil || lab.DeviceBusyTime(dir)-before < window/20 {
 			return true
 		}
 	}

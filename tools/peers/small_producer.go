@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/perf"
 	"ringlog/perf/lab"
-	"ringlog/perf/pacer"
 )
 
 // drainMax bounds the wait for records that were scheduled before the end of a measured period.
@@ -85,7 +85,7 @@ func (a *acknowledgements) awaitScheduledAfter(ctx context.Context, moment time.
 		if time.Since(moment) > drainMax {
 			return fmt.Errorf("the small producer is more than %v behind", drainMax)
 		}
-		if pacer.Sleep(ctx, 20*time.Millisecond) != nil {
+		if pacing.Sleep(ctx, 20*time.Millisecond) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/resources"
 	"ringlog/perf/lab"
-	"ringlog/perf/pacer"
 	"ringlog/test/kit/volume"
 )
 
@@ -156,7 +156,7 @@ func (e *experiment) runOnVolumes(ctx context.Context, w lab.Workload, target la
 	target.Observe = func(ctx context.Context, period time.Duration) error {
 		since := e.watchVolumes()
 		defer func() { use = since() }()
-		return pacer.Sleep(ctx, period)
+		return pacing.Sleep(ctx, period)
 	}
 	result, err := lab.Run(ctx, w, target, progress(title))
 	result.Device = use

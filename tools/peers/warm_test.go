@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/warmup"
-	"ringlog/perf/pacer"
 )
 
 func TestFlat(t *testing.T) {
@@ -22,7 +22,7 @@ func TestWarmingOutlastsAnEarlyPlateau(t *testing.T) {
 			err := e.warmUntilFlat(system{server: "kafka"}, c, func() (float64, error) {
 				steps++
 				level := min(max(steps, 6), lastRise)
-				return float64(level * level), pacer.Sleep(t.Context(), 6*time.Second)
+				return float64(level * level), pacing.Sleep(t.Context(), 6*time.Second)
 			})
 			if err != nil || steps != min(lastRise+2, 50) || c.rising != (lastRise > 50) {
 				t.Errorf("rising until step %d: %d steps, rising %t, %v", lastRise, steps, c.rising, err)

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // lagSampleWait bounds the wait for a sample. An older release takes none above its limit of offsets.
@@ -16,7 +16,7 @@ const lagSampleWait = time.Minute
 func (t *trial) awaitLagSample(ctx context.Context) error {
 	began := time.Now()
 	for sampled := 0; sampled < len(t.topics) && time.Since(began) < lagSampleWait; sampled = t.sampledTopics(ctx) {
-		if err := devcluster.Sleep(ctx, time.Second); err != nil {
+		if err := pacing.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 // topicsPerCommand keeps one command below the partition limit of a CreateTopics request.
@@ -130,7 +131,7 @@ func (t *trial) lag(ctx context.Context) error {
 		return err
 	}
 	for _, line := range []string{"lag", "lag --json"} {
-		if err := devcluster.Sleep(ctx, lagCacheWait); err != nil {
+		if err := pacing.Sleep(ctx, lagCacheWait); err != nil {
 			return err
 		}
 		seconds, _, err := t.measure(func() error {
@@ -148,7 +149,7 @@ func (t *trial) lag(ctx context.Context) error {
 const lagCacheWait = 3 * time.Second
 
 func (t *trial) rest(ctx context.Context) error {
-	seconds, cpu, err := t.measure(func() error { return devcluster.Sleep(ctx, t.idle) })
+	seconds, cpu, err := t.measure(func() error { return pacing.Sleep(ctx, t.idle) })
 	if err == nil {
 		t.record("Idle CPU per minute", cpu*60/seconds)
 	}

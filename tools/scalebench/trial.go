@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/internal/base/pacing"
 )
 
 const (
@@ -192,7 +193,7 @@ func (t *trial) profile(ctx context.Context, step string) (stop func()) {
 	saving.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			if t.saveProfile(filepath.Join(t.profiles, fmt.Sprintf("%d-%s-%03d.pprof", t.partitions, step, i))) != nil {
-				_ = devcluster.Sleep(ctx, 200*time.Millisecond) // the node is restarting
+				_ = pacing.Sleep(ctx, 200*time.Millisecond) // the node is restarting
 			}
 		}
 	})

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"ringlog/internal/base/datadir"
 )
 
 // payloadBytes is the size of the random data from which records are taken. It far exceeds a compression window.
@@ -83,7 +85,7 @@ func (o *options) runOnce(ctx context.Context, s system, w workload, payload []b
 		return result{}, err
 	}
 	// The fsync commits the removal, which would otherwise delay the next run.
-	defer func() { err = errors.Join(err, os.RemoveAll(dir), syncDirectory(o.dir)) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(dir), datadir.Sync(o.dir)) }()
 	db, err := s.open(dir, w.logs)
 	if err != nil {
 		return result{}, err
@@ -161,12 +163,4 @@ func verify(s system, dir string, acknowledged []int64) (err error) {
 		}
 	}
 	return nil
-}
-
-func syncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

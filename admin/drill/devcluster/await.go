@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/pacing"
 )
 
 // Timeout bounds every wait. Only a hang reaches it, even on a busy machine.
@@ -26,19 +28,10 @@ func Await(ctx context.Context, what string, check func(context.Context) error) 
 		if time.Since(began) > Timeout {
 			return fmt.Errorf("timed out waiting for %s: %v", what, err)
 		}
-		if err := Sleep(ctx, 30*time.Millisecond+time.Since(began)/20); err != nil {
+		if err := pacing.Sleep(ctx, 30*time.Millisecond+time.Since(began)/20); err != nil {
 			return err
 		}
 	}
-}
-
-// Sleep waits for the duration, or returns why ctx ended.
-func Sleep(ctx context.Context, duration time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(duration):
-	}
-	return context.Cause(ctx)
 }
 
 // AwaitInSync waits until every node sees all nodes alive and all replicas in sync.

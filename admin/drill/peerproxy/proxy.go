@@ -14,6 +14,7 @@ import (
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/cluster/peer"
+	"ringlog/internal/base/pacing"
 )
 
 const pollInterval = 20 * time.Millisecond
@@ -84,7 +85,7 @@ func (n *Network) relay(ctx context.Context, destination net.Conn, source io.Rea
 	for {
 		count, readErr := source.Read(buffer)
 		for n.isCut(from, to) {
-			if devcluster.Sleep(ctx, pollInterval) != nil {
+			if pacing.Sleep(ctx, pollInterval) != nil {
 				return
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"ringlog/group"
 	"ringlog/group/census"
 	"ringlog/group/lag"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -160,7 +161,7 @@ func (w *Watch) run() {
 			return
 		case <-ticker.C:
 		case <-w.hurry:
-			node.Sleep(ctx, lagHurryInterval-time.Since(hastened))
+			pacing.Sleep(ctx, lagHurryInterval-time.Since(hastened))
 			hastened = time.Now()
 		}
 		w.Round(ctx)

@@ -10,6 +10,7 @@ import (
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/group/lag"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -243,7 +244,7 @@ func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (mill
 // pause lets others go first from time to time.
 func (l *lagLook) pause(ctx context.Context) {
 	if time.Since(l.since) >= lagBusyMax {
-		node.Sleep(ctx, lagPause)
+		pacing.Sleep(ctx, lagPause)
 		l.since = time.Now()
 	}
 }

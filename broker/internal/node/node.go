@@ -116,16 +116,6 @@ func (n *Node) ProposeWithin(ctx context.Context, timeout time.Duration, command
 // ProposalTimeout bounds one ISR change or log report; replication repeats it.
 const ProposalTimeout = 3 * time.Second
 
-// Sleep waits for so long, or until ctx ends.
-func Sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	Receive(ctx, timer.C)
-}
-
 // Receive waits for a signal, a tick or the closing of c. It returns false if ctx ends first.
 func Receive[T struct{} | time.Time](ctx context.Context, c <-chan T) bool {
 	select {

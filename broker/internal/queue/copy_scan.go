@@ -15,6 +15,7 @@ import (
 	"ringlog/engine"
 	"ringlog/group/deadletter"
 	"ringlog/group/share"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -60,7 +61,7 @@ func (s *Service) ScanCopies() {
 			node.Receive(s.Closing, replaced)
 		}
 		if !behind {
-			node.Sleep(s.Closing, copyScanInterval)
+			pacing.Sleep(s.Closing, copyScanInterval)
 		}
 	}
 }
@@ -92,7 +93,7 @@ func (s *Service) AdvanceCopyScan(id SharePartition, scan *CopyScan) (behind boo
 		s.LimitedLogger.Warn("cannot record the sources of stored dead letters", "topic", topic.Name, "partition", id.Partition, "error", err)
 	}
 	if from < end {
-		node.Sleep(s.Closing, min(copyScanPause+copyScanIdleRatio*time.Since(began), copyScanInterval))
+		pacing.Sleep(s.Closing, min(copyScanPause+copyScanIdleRatio*time.Since(began), copyScanInterval))
 	}
 	return from < scan.Next && scan.Next < end
 }
@@ -363,7 +364,7 @@ func (s *Service) serveTrace(ctx context.Context, r traceRequest) (response trac
 		return ctx.Err() == nil
 	}}
 	for err = walk.run(ctx, s, topic, r.Partition); errors.Is(err, errNotReadYet) && ctx.Err() == nil; { // a download
-		node.Sleep(ctx, node.EmptyAnswerPause)
+		pacing.Sleep(ctx, node.EmptyAnswerPause)
 		err = walk.run(ctx, s, topic, r.Partition)
 	}
 	if response.Read == 0 {

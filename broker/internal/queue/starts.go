@@ -14,6 +14,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/group/coord"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -159,7 +160,7 @@ func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStart
 func (q *queueStarts) run() {
 	s := q.service
 	var swept time.Time
-	for node.Sleep(s.Closing, queueSweepRetry); s.Closing.Err() == nil; node.Sleep(s.Closing, queueSweepRetry) {
+	for pacing.Sleep(s.Closing, queueSweepRetry); s.Closing.Err() == nil; pacing.Sleep(s.Closing, queueSweepRetry) {
 		if (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
 			swept = time.Now()
 		}

@@ -11,6 +11,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replication/repair"
@@ -142,7 +143,7 @@ func (w *DamageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now rea
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
 func (w *DamageWatch) watchGaps() {
 	var checks map[*engine.Log]gapCheck
-	for ; w.RealEngine != nil && w.Clustered && w.Closing.Err() == nil; node.Sleep(w.Closing, damageInterval) {
+	for ; w.RealEngine != nil && w.Clustered && w.Closing.Err() == nil; pacing.Sleep(w.Closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
 		var kept []adminwire.Damage

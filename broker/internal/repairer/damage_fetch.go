@@ -21,6 +21,7 @@ import (
 	"ringlog/broker/tier"
 	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replication/repair"
@@ -103,7 +104,7 @@ func (w *DamageWatch) readStored(ctx context.Context, dst []byte, log *engine.Lo
 			return nil, err
 		}
 		if len(dst) == size {
-			node.Sleep(ctx, node.EmptyAnswerPause)
+			pacing.Sleep(ctx, node.EmptyAnswerPause)
 		}
 	}
 	return dst, nil

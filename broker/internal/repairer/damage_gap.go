@@ -20,6 +20,7 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/replica"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replication/repair"
@@ -34,7 +35,7 @@ const (
 func (w *DamageWatch) AcceptGap(ctx context.Context, topic *node.Topic, log *engine.Log, q adminwire.GapRequest) (gaps adminwire.Gaps, err error) {
 	if !q.DryRun { // of two at once, one would make the other's batches look outdated
 		for _, busy := w.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = w.accepting.LoadOrStore(log.ID(), nil) {
-			if node.Sleep(ctx, gapPoll); ctx.Err() != nil {
+			if pacing.Sleep(ctx, gapPoll); ctx.Err() != nil {
 				return gaps, fmt.Errorf("%w: another accept-gap is still running for %s-%d", node.ErrLogOffline, topic.Name, q.Partition)
 			}
 		}
@@ -124,7 +125,7 @@ func (w *DamageWatch) findLoss(ctx context.Context, name partitionName, topic *n
 		return nil, err
 	}
 	deadline := time.Now().Add(gapWait)
-	for rejected := make(map[int32]repair.Ranges); ; node.Sleep(ctx, gapPoll) {
+	for rejected := make(map[int32]repair.Ranges); ; pacing.Sleep(ctx, gapPoll) {
 		x := w.newDamagedLog(name, topic, log)
 		f := &rangeFetcher{watch: w, damaged: &x, rejected: rejected}
 		if len(x.readable.Quarantined) == 0 {
@@ -237,7 +238,7 @@ func (f *rangeFetcher) fillGaps(outcomes gapOutcomes) error {
 
 // awaitGap waits until no replica has the offsets quarantined. It does not wait for refills, and returns their brokers.
 func (w *DamageWatch) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
-	for deadline := time.Now().Add(gapWait); ; node.Sleep(ctx, gapPoll) {
+	for deadline := time.Now().Add(gapWait); ; pacing.Sleep(ctx, gapPoll) {
 		logs := w.askReplicas([]damagedLog{*x})[0]
 		behind := slices.DeleteFunc(slices.Clone(x.partition().Replicas), func(broker int32) bool {
 			log, responded := logs[broker]

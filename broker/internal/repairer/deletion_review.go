@@ -13,6 +13,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/engine/plan"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/replication"
 	"ringlog/replication/salvage"
@@ -93,7 +94,7 @@ func tiered(image *meta.Image, leader replication.LeaderStart) bool {
 func (d *DeletionReviews) run(r *deletionReview, log *engine.Log, leader replication.LeaderStart) {
 	v, err := d.judgeFollower(log, leader)
 	if err == nil && v.setAside { // the leader may know of a change that has yet to arrive here
-		node.Sleep(d.Closing, reviewGrace)
+		pacing.Sleep(d.Closing, reviewGrace)
 		if err = d.awaitCurrentMetadata(); err == nil {
 			v, err = d.judgeFollower(log, leader)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replication/lostlogs"
@@ -160,7 +161,7 @@ func (l *LostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) e
 
 // Commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
 func (l *LostLogs) Commit(ctx context.Context, command meta.ReplaceLostLog) error {
-	for ; ctx.Err() == nil; node.Sleep(ctx, RemovalRetryMin) {
+	for ; ctx.Err() == nil; pacing.Sleep(ctx, RemovalRetryMin) {
 		_, err := l.ProposeChangeWithin(ctx, node.ProposalTimeout, command)
 		image := l.Image()
 		if image.ListedLogs()[command.New] {
@@ -362,6 +363,6 @@ func (w *logBuilder) finish(ctx context.Context) error {
 		if status.Err != nil {
 			return status.Err
 		}
-		node.Sleep(ctx, buildPollInterval)
+		pacing.Sleep(ctx, buildPollInterval)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"ringlog/broker/tier"
 	"ringlog/cluster/rpc"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replication"
@@ -151,7 +152,7 @@ func (n *localNode) openForSalvage(log *engine.Log) *salvage.OpenLog {
 				_, _, err := node.VisitAll([][]byte{batches}, offset, func(batch record.Batch) (bool, error) { return true, visit(batch) })
 				return err
 			}
-			node.Sleep(ctx, node.EmptyAnswerPause)
+			pacing.Sleep(ctx, node.EmptyAnswerPause)
 		}
 	}}
 }

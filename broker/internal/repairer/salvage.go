@@ -16,6 +16,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/replication/salvage"
 )
@@ -89,18 +90,18 @@ func (s *Salvager) Reclaim(disk int, freeBytes int64) {
 func (s *Salvager) run() {
 	if s.RealEngine != nil && len(s.Disks()) > 1 {
 		s.Background.Go(func() {
-			for ; s.Closing.Err() == nil; node.Sleep(s.Closing, salvageInterval) {
+			for ; s.Closing.Err() == nil; pacing.Sleep(s.Closing, salvageInterval) {
 				s.Store.LeaveCordonedDisks(s.Closing, s.RealEngine.PickDisk)
 			}
 		})
 	}
 	s.Background.Go(func() {
 		search := salvage.ResendSearch{Store: s.Store, Replica: s.replicaOf}
-		for ; s.Closing.Err() == nil; node.Sleep(s.Closing, salvageInterval) {
+		for ; s.Closing.Err() == nil; pacing.Sleep(s.Closing, salvageInterval) {
 			search.Advance(s.Closing)
 		}
 	})
-	for ; s.Closing.Err() == nil; node.Sleep(s.Closing, salvageInterval) {
+	for ; s.Closing.Err() == nil; pacing.Sleep(s.Closing, salvageInterval) {
 		s.Store.SettleTails(s.Closing, s.judgeTail)
 		s.Store.DropTopics(s.TopicDeleted)
 		s.Store.Expire()

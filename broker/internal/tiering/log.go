@@ -6,6 +6,7 @@ import (
 	"ringlog/broker/internal/node"
 	"ringlog/broker/tier"
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -47,7 +48,7 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 		if final {
 			return dst, nil
 		}
-		node.Sleep(ctx, node.EmptyAnswerPause)
+		pacing.Sleep(ctx, node.EmptyAnswerPause)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"ringlog/group/coord"
 	"ringlog/group/txn"
 	"ringlog/internal/adminwire"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 	"ringlog/replication/salvage"
 )
@@ -44,7 +45,7 @@ type claimsRequest struct {
 
 func (w *hangingWatch) run() {
 	s, suspects, began := w.service, txn.Suspects{}, time.Now()
-	for node.Sleep(s.Closing, hangingInterval); s.Closing.Err() == nil; node.Sleep(s.Closing, hangingInterval) {
+	for pacing.Sleep(s.Closing, hangingInterval); s.Closing.Err() == nil; pacing.Sleep(s.Closing, hangingInterval) {
 		ctx, cancel := context.WithTimeout(s.Closing, hangingCheckTimeout)
 		open, all := map[txn.Partition][]txn.Open{}, []txn.Open(nil)
 		due := suspects.Observe(time.Since(began), w.observe())
@@ -262,7 +263,7 @@ func (s *Service) replaceLostMarker(claim txn.Claim, lost *replica.LostMarkerErr
 	}
 	l.running[key] = false
 	s.running.Go(func() {
-		for ; s.Closing.Err() == nil; node.Sleep(s.Closing, lostMarkerPause) {
+		for ; s.Closing.Err() == nil; pacing.Sleep(s.Closing, lostMarkerPause) {
 			err := s.AbortLost(s.Closing, claim, lost)
 			if err == nil || s.Closing.Err() != nil {
 				break

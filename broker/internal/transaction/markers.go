@@ -13,6 +13,7 @@ import (
 	"ringlog/engine/replica"
 	"ringlog/group"
 	"ringlog/group/txn"
+	"ringlog/internal/base/pacing"
 	"ringlog/meta"
 )
 
@@ -22,7 +23,7 @@ const markerPauseMin, markerPauseMax = 10 * time.Millisecond, 500 * time.Millise
 // retryUntil calls attempt with growing pauses until it succeeds or ctx ends.
 func retryUntil(ctx context.Context, attempt func() bool) {
 	for pause := markerPauseMin; ctx.Err() == nil && !attempt(); pause = min(2*pause, markerPauseMax) {
-		node.Sleep(ctx, pause)
+		pacing.Sleep(ctx, pause)
 	}
 }
 

@@ -46,7 +46,7 @@ func (d *directory) Put(_ context.Context, key string, body io.Reader) error {
 	}
 	for err = os.Rename(file.Name(), path); err == nil && path != d.root; {
 		path = filepath.Dir(path)
-		err = syncDirectory(path)
+		err = datadir.Sync(path)
 	}
 	return err
 }
@@ -59,14 +59,6 @@ func writeDurably(file *os.File, body io.Reader) error {
 			return err
 		}
 	}
-}
-
-func syncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 func (d *directory) ReadAt(_ context.Context, key string, dst []byte, position int64) error {

@@ -185,11 +185,7 @@ func mark(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, MarkName), nil, 0o644); err != nil {
 		return err
 	}
-	directory, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(directory.Sync(), directory.Close())
+	return datadir.Sync(dir)
 }
 
 // openDirect avoids the page cache where it can, because there one bad block may fail its neighbors too.

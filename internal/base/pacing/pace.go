@@ -1,4 +1,5 @@
-// Package pacing has the type with which the engine tells programs how busy its disks are.
+// Package pacing has the sleep that a context can end, and the type with which the engine tells programs how busy its
+// disks are.
 package pacing
 
 import (
@@ -17,12 +18,13 @@ func (p Pace) Join(other Pace) Pace {
 	return Pace{max(p.Slowdown, other.Slowdown)}
 }
 
-// Sleep waits for a pause, or until ctx ends.
-func Sleep(ctx context.Context, pause time.Duration) {
+// Sleep waits for a pause, or until ctx ends. It returns why ctx has ended, or nil if it has not.
+func Sleep(ctx context.Context, pause time.Duration) error {
 	if pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
 	}
+	return context.Cause(ctx)
 }
