@@ -450,7 +450,12 @@ func automaticCommitsStopAtAbortedOutput(c *copier) {
 	c.step("abort")
 	c.step("poll")
 	c.wantErr(c.consumer.Close(c.ctx), client.ErrTransactionState)
-	c.wantCommitted(c.topic+"-automatic", -1)
+	// On a slow machine, a periodic commit can store offset 0, which is still before the aborted input.
+	offsets, err := c.CommittedOffsets(c.ctx, c.topic+"-automatic", c.topic)
+	c.check(err)
+	if offsets[0] > 0 {
+		c.Errorf("the group has committed offset %d, after input whose output was aborted", offsets[0])
+	}
 }
 
 // The offsets stay pending because the commit fails at its second consumer.
