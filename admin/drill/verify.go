@@ -60,7 +60,7 @@ func (r *Run) verify(ctx context.Context) (Report, error) {
 	if err := r.compareReplicas(ctx, ends, r.comparedKeys(final)); err != nil {
 		return Report{}, err
 	}
-	result := r.history.Check(final)
+	result := r.history.Check(final, history.Gaps, history.LateUnknowns)
 	return Report{
 		Acks: r.options.Acks, Result: result, Lost: result.Anomalies[history.Lost], Duplicated: result.Anomalies[history.Duplicated],
 		Failed: r.failed.Load(), Transactions: r.transactions.Load(), UnavailableSeconds: float64(r.history.TakeLongestGap().Milliseconds()) / 1000,

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/admin/drill/history"
 	"ringlog/client"
 	"ringlog/extension"
 	"ringlog/server/servertest"
@@ -151,27 +153,28 @@ var writers = map[string]func(ctx context.Context, t *testing.T, c *servertest.C
 
 // load has each of the writers store numbered values, one at a time.
 type load struct {
-	acknowledged map[string]*atomic.Int64 // by writer
-	progress     map[string]chan struct{}
-	stopping     atomic.Bool
-	running      sync.WaitGroup
-	ctx          context.Context
+	history  *history.History
+	progress map[string]chan struct{}
+	stopping atomic.Bool
+	running  sync.WaitGroup
+	ctx      context.Context
 }
 
 func startLoad(t *testing.T, c *servertest.Cluster) *load {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
-	l := &load{ctx: ctx, acknowledged: map[string]*atomic.Int64{}, progress: map[string]chan struct{}{}}
+	l := &load{ctx: ctx, history: history.New(), progress: map[string]chan struct{}{}}
 	for name, connect := range writers {
-		store, count, progress := connect(ctx, t, c), new(atomic.Int64), make(chan struct{})
-		l.acknowledged[name], l.progress[name] = count, progress
+		store, progress := connect(ctx, t, c), make(chan struct{})
+		l.progress[name] = progress
 		l.running.Go(func() {
 			for !l.stopping.Load() {
-				if err := store(fmt.Sprint(name, " ", count.Load())); err != nil {
+				id := l.history.Send(history.Stream{Producer: name})
+				if err := store(fmt.Sprint(id)); err != nil {
 					t.Errorf("%s: %v", name, err)
 					cancel()
 					return
 				}
-				count.Add(1)
+				l.history.Acknowledge(id, -1, 0) // the writers do not return offsets
 				select {
 				case progress <- struct{}{}:
 				default:
@@ -203,18 +206,13 @@ func (l *load) expectStored(t *testing.T, c *servertest.Cluster) {
 	l.running.Wait()
 	_, end, err := c.Server(1).Log().Offsets(l.ctx, "notes", 0)
 	check(t, err)
-	stored := readers["franz-go"](l.ctx, t, c, int(end))
-	for name, count := range l.acknowledged {
-		own := slices.DeleteFunc(slices.Clone(stored), func(value string) bool { return !strings.HasPrefix(value, name) })
-		for i, value := range own {
-			if value != fmt.Sprint(name, " ", i) {
-				t.Fatalf("value %d of %s is %q", i, name, value)
-			}
-		}
-		if int64(len(own)) != count.Load() {
-			t.Errorf("%s: %d values are stored, but %d were acknowledged", name, len(own), count.Load())
-		}
+	var final []history.Record
+	for offset, value := range readers["franz-go"](l.ctx, t, c, int(end)) {
+		id, err := strconv.Atoi(value)
+		check(t, err)
+		final = append(final, history.Record{Offset: int64(offset), ID: history.ID(id)})
 	}
+	check(t, l.history.Check(final).Err())
 }
 
 func TestCrashesUnderLoadLoseNothingAcknowledged(t *testing.T) {

@@ -18,8 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/history"
 	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/ringlogtest"
+	"ringlog/test/kit/tracked"
 )
 
 var duration = flag.Duration("duration", 0, "length of the aging run, at least 10m; 0 skips it")
@@ -40,10 +42,19 @@ const settings = `profiling=true leader.imbalance.check.interval.seconds=10 grou
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
 type topic struct {
-	ledger
-	name        string
+	*tracked.Topic
 	partitions  int
 	directories []string // on node 1
+
+	mutex sync.Mutex
+	read  []history.Record // by its one reader, which gets to expiring records before retention does
+}
+
+// check allows gaps for transaction markers and untracked records.
+func (t *topic) check() history.Result {
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	return t.Check(t.read, history.Gaps, history.LateUnknowns)
 }
 
 type run struct {
@@ -119,7 +130,7 @@ func (r *run) createTopic(name string, partitions int, settings ...string) *topi
 		paths, _ := filepath.Glob(filepath.Join(r.Nodes[0].DataDir, "logs", strings.Repeat("[0-9a-f]", 32)))
 		return paths
 	}
-	t, before := &topic{name: name, partitions: partitions}, directories()
+	t, before := &topic{Topic: tracked.NewTopic(name), partitions: partitions}, directories()
 	err := devcluster.Await(r.t.Context(), "topic "+name, func(ctx context.Context) error {
 		if _, err := r.admin.CreateTopic(ctx, int32(partitions), 3, configs, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return err
@@ -223,15 +234,18 @@ func (r *run) checkRecords() {
 	r.follow(r.dense, 0)
 	r.follow(r.table, 0)
 	for _, t := range []*topic{r.dense, r.slow, r.small, r.table, r.events} {
-		sum := t.tally()
-		for advanced := time.Now(); sum.lost > 0 && time.Since(advanced) < devcluster.Timeout && pacing.Sleep(r.t.Context(), time.Second) == nil; {
-			if now := t.tally(); now != sum {
-				sum, advanced = now, time.Now()
+		result := t.check()
+		for advanced := time.Now(); result.Anomalies[history.Lost] > 0 && time.Since(advanced) < devcluster.Timeout && pacing.Sleep(r.t.Context(), time.Second) == nil; {
+			before := result.Anomalies[history.Lost]
+			if result = t.check(); result.Anomalies[history.Lost] < before {
+				advanced = time.Now()
 			}
 		}
-		r.t.Logf("records of %s: %+v", t.name, sum)
-		if sum.acknowledged == 0 || sum != (tally{acknowledged: sum.acknowledged}) {
-			r.t.Errorf("the records read from %s differ from those acknowledged", t.name)
+		r.t.Logf("%d records of %s were acknowledged", result.Acknowledged, t.Name)
+		if err := result.Err(); err != nil {
+			r.t.Errorf("%s: %v", t.Name, err)
+		} else if result.Acknowledged == 0 {
+			r.t.Errorf("%s acknowledged nothing", t.Name)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package agingtest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/drill/history"
 	"ringlog/internal/base/pacing"
+	"ringlog/test/kit/tracked"
 )
 
 // A workload repeats a round at a fixed rate, so that the number of live names depends little on the machine's load.
@@ -64,19 +67,8 @@ func (r *run) newClient(id string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (t *topic) newRecord(n, valueBytes int) *kgo.Record {
-	return &kgo.Record{Topic: t.name, Partition: int32(n % t.partitions), Key: t.newKey(), Value: make([]byte, valueBytes)}
-}
-
-// send leaves retries to the idempotent client. After an error, a record's outcome stays unknown.
-func (t *topic) send(ctx context.Context, client *kgo.Client, records ...*kgo.Record) error {
-	results := client.ProduceSync(ctx, records...)
-	for _, result := range results {
-		if result.Err == nil {
-			t.resolve(result.Record.Key, acknowledged)
-		}
-	}
-	return results.FirstErr()
+func (t *topic) newRecord(producer string, n, valueBytes int) *kgo.Record {
+	return t.NewRecord(producer, n%t.partitions, make([]byte, valueBytes))
 }
 
 // fill returns a round that appends one batch to each partition.
@@ -84,28 +76,29 @@ func (r *run) fill(t *topic, valueBytes int) func(context.Context, int) error {
 	return func(ctx context.Context, _ int) error {
 		records := make([]*kgo.Record, t.partitions)
 		for i := range records {
-			records[i] = t.newRecord(i, valueBytes)
+			records[i] = t.newRecord("fill", i, valueBytes)
 		}
-		return t.send(ctx, r.client, records...)
+		return t.Produce(ctx, r.client, records...)
 	}
 }
 
 // updateTable adds a key and deletes an older one. A few small records in between must survive every compaction.
 func (r *run) updateTable(ctx context.Context, n int) error {
 	row := func(n int, value []byte) *kgo.Record {
-		return &kgo.Record{Topic: r.table.name, Partition: int32(n % r.table.partitions), Key: fmt.Append(nil, "row-", n), Value: value}
+		return &kgo.Record{Topic: r.table.Name, Partition: int32(n % r.table.partitions), Key: fmt.Append(nil, "row-", n), Value: value}
 	}
 	records := []*kgo.Record{row(n+50, make([]byte, 8<<10)), row(n, nil)}
 	if n%10 == 0 {
-		records = append(records, r.table.newRecord(n, 1))
+		records = append(records, r.table.newRecord("table", n, 1))
 	}
-	return r.table.send(ctx, r.client, records...)
+	return r.table.Produce(ctx, r.client, records...)
 }
 
 func (r *run) produceOnce(ctx context.Context, n int) error {
-	client := r.newClient(fmt.Sprint("producer-", n))
+	id := fmt.Sprint("producer-", n)
+	client := r.newClient(id)
 	defer client.Close()
-	return errors.Join(r.events.send(ctx, client, r.events.newRecord(n, 100)), r.dense.send(ctx, client, r.dense.newRecord(n, 0)))
+	return errors.Join(r.events.Produce(ctx, client, r.events.newRecord(id, n, 100)), r.dense.Produce(ctx, client, r.dense.newRecord(id, n, 0)))
 }
 
 // transact uses a new transactional id. Most transactions commit, some abort, and a few are left to time out.
@@ -116,25 +109,26 @@ func (r *run) transact(ctx context.Context, n int) error {
 	if err := client.BeginTransaction(); err != nil {
 		return err
 	}
-	record := r.events.newRecord(n, 100)
-	r.events.resolve(record.Key, aborted)
-	err := client.ProduceSync(ctx, record, &kgo.Record{Topic: r.table.name, Key: []byte("checkpoint"), Value: []byte(id)}).FirstErr()
+	record := r.events.newRecord(id, n, 100)
+	outcome := history.Aborted // unless a commit is requested
+	defer func() { r.events.EndTransaction([]history.ID{tracked.Identify(record).ID}, outcome) }()
+	err := client.ProduceSync(ctx, record, &kgo.Record{Topic: r.table.Name, Key: []byte("checkpoint"), Value: []byte(id)}).FirstErr()
 	if err != nil || n%100 == 50 {
 		return err
 	}
 	if n%5 == 0 {
 		return client.EndTransaction(ctx, kgo.TryAbort)
 	}
-	r.events.resolve(record.Key, unknown)
+	outcome = history.Unknown
 	if err = client.EndTransaction(ctx, kgo.TryCommit); err == nil {
-		r.events.resolve(record.Key, acknowledged)
+		outcome = history.Committed
 	}
 	return err
 }
 
 // abandonGroup leaves an offset that retention soon passes. It alternates between the two group protocols.
 func (r *run) abandonGroup(ctx context.Context, n int) error {
-	options := []kgo.Opt{kgo.ConsumeTopics(r.events.name)}
+	options := []kgo.Opt{kgo.ConsumeTopics(r.events.Name)}
 	if n%2 == 0 {
 		options = append(options, kgo.ServerSideBalancer())
 	}
@@ -187,9 +181,9 @@ func (r *run) dropConnection(ctx context.Context, n int) error {
 	return errors.Join(err, connection.Close())
 }
 
-// follow reads a topic into its ledger until the test ends. Reading an offset again is not a duplicate.
+// follow reads a topic until the test ends. Reading an offset again is not a duplicate.
 func (r *run) follow(t *topic, pause time.Duration) {
-	client := r.newClient("reader-"+t.name, kgo.ConsumeTopics(t.name))
+	client := r.newClient("reader-"+t.Name, kgo.ConsumeTopics(t.Name))
 	next := make([]int64, t.partitions)
 	r.readers.Go(func() {
 		defer client.Close()
@@ -197,9 +191,19 @@ func (r *run) follow(t *topic, pause time.Duration) {
 			client.PollFetches(r.t.Context()).EachRecord(func(record *kgo.Record) {
 				if record.Offset >= next[record.Partition] {
 					next[record.Partition] = record.Offset + 1
-					t.read(record.Key)
+					t.note(record)
 				}
 			})
 		}
 	})
+}
+
+// note skips the table's rows and checkpoints, which are not tracked.
+func (t *topic) note(record *kgo.Record) {
+	if bytes.HasPrefix(record.Key, []byte("row-")) || string(record.Key) == "checkpoint" {
+		return
+	}
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	t.read = append(t.read, tracked.Identify(record))
 }

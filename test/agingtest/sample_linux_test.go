@@ -124,7 +124,7 @@ func (r *run) sample() ([]reading, error) {
 	p.check(err)
 	var denseBytes float64
 	for _, dir := range dirs {
-		for _, partition := range dir.Topics[r.dense.name] {
+		for _, partition := range dir.Topics[r.dense.Name] {
 			denseBytes += float64(partition.Size)
 		}
 	}

@@ -335,7 +335,7 @@ func (l *ledger) judge() history.Result {
 			}
 		}
 	}
-	return h.Check(final)
+	return h.Check(final, history.Gaps, history.LateUnknowns)
 }
 
 // isPromise reports whether an acknowledgement says that the record stays.

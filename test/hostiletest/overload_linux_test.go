@@ -27,6 +27,7 @@ import (
 	"ringlog/test/kit/loopfs"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
+	"ringlog/test/kit/tracked"
 )
 
 var overloadsFlag = flag.Uint64("overloads", 1, "how many seeds TestOverload runs, starting at -seed")
@@ -39,6 +40,7 @@ const (
 	coldRecords     = 16
 	backlogTopic    = "backlog"
 	loadTopic       = "load"
+	loadPartitions  = 4
 )
 
 type overload struct {
@@ -49,9 +51,7 @@ type overload struct {
 	payload    []byte
 	random     *rand.Rand // owner: the test's goroutine
 	running    sync.WaitGroup
-
-	mu           sync.Mutex
-	acknowledged []string // keys in loadTopic
+	loaded     *tracked.Topic
 }
 
 func TestOverload(t *testing.T) {
@@ -123,6 +123,7 @@ func (o *overload) check(err error) {
 
 func startOverload(t *testing.T, seed uint64) *overload {
 	o := &overload{
+		loaded: tracked.NewTopic(loadTopic),
 		target: target{t: t}, disk: loopfs.New(t, loopfs.Ext4, 2<<30), tls: &tls.Config{RootCAs: x509.NewCertPool()},
 		payload: make([]byte, largeBytesMax), random: rand.New(rand.NewPCG(seed, 0)),
 	}
@@ -166,7 +167,7 @@ func (o *overload) client(options ...kgo.Opt) *kgo.Client {
 func (o *overload) preload() {
 	ctx := o.t.Context()
 	small, large := o.client(kgo.ProducerBatchMaxBytes(16<<10)), o.client(kgo.ProducerBatchMaxBytes(2*largeBytesMax))
-	for topic, partitions := range map[string]int32{backlogTopic: 1, victim: 1, loadTopic: 4} {
+	for topic, partitions := range map[string]int32{backlogTopic: 1, victim: 1, loadTopic: loadPartitions} {
 		_, err := kadm.NewClient(small).CreateTopic(ctx, partitions, 1, nil, topic)
 		o.check(err)
 	}
@@ -225,19 +226,10 @@ func (o *overload) startGroup(load, requests context.Context, name string) {
 
 // startProducer starts an idempotent producer that retries each record until it is stored.
 func (o *overload) startProducer(load, requests context.Context, name string, bytesMax int, interval time.Duration) {
-	producer, sent := o.client(kgo.ProducerBatchMaxBytes(2*largeBytesMax)), 0
+	producer := o.client(kgo.ProducerBatchMaxBytes(2*largeBytesMax), tracked.Partitioner())
 	context.AfterFunc(requests, producer.Close) // a context does not cancel a batch that was sent
 	o.repeat(load, "producer "+name, interval, func(random *rand.Rand) error {
-		sent++
-		key := fmt.Sprint(name, "/", sent)
-		record := &kgo.Record{Topic: loadTopic, Key: []byte(key), Value: o.payload[:random.IntN(bytesMax)]}
-		if err := producer.ProduceSync(requests, record).FirstErr(); err != nil {
-			return err
-		}
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		o.acknowledged = append(o.acknowledged, key)
-		return nil
+		return o.loaded.Produce(requests, producer, o.loaded.NewRecord(name, random.IntN(loadPartitions), o.payload[:random.IntN(bytesMax)]))
 	})
 }
 
@@ -279,20 +271,5 @@ func (o *overload) fillDisk() string {
 func (o *overload) expectStoredOnce() {
 	ctx, cancel := context.WithTimeout(o.t.Context(), recoveryTimeout)
 	defer cancel()
-	reader := o.client(kgo.ConsumeTopics(loadTopic))
-	ends, err := kadm.NewClient(reader).ListEndOffsets(ctx, loadTopic)
-	o.check(err)
-	o.check(ends.Error())
-	unread, copies := int64(0), make(map[string]int)
-	ends.Each(func(end kadm.ListedOffset) { unread += end.Offset })
-	for unread > 0 {
-		fetches := reader.PollFetches(ctx)
-		o.check(fetches.Err())
-		fetches.EachRecord(func(r *kgo.Record) { copies[string(r.Key)]++; unread-- })
-	}
-	for _, key := range o.acknowledged {
-		if copies[key] != 1 {
-			o.t.Errorf("acknowledged record %s is stored %d times", key, copies[key])
-		}
-	}
+	o.check(o.loaded.Verify(ctx, o.client(kgo.ConsumeTopics(loadTopic))))
 }

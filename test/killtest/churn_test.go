@@ -3,7 +3,9 @@ package killtest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -125,7 +127,7 @@ func (c *churn) check(t *testing.T, address string) {
 		}
 	}
 	if len(found) > 0 { // without a name, all are listed
-		ends, err := admin.ListEndOffsets(ctx, sortedKeys(found)...)
+		ends, err := admin.ListEndOffsets(ctx, slices.Sorted(maps.Keys(found))...)
 		if err == nil {
 			err = ends.Error()
 		}
@@ -134,7 +136,7 @@ func (c *churn) check(t *testing.T, address string) {
 		}
 		ends.Each(func(end kadm.ListedOffset) { found[end.Topic] += end.Offset })
 	}
-	for _, anomaly := range c.topics.Check(found) {
+	for _, anomaly := range c.topics.Check(found).Examples {
 		t.Error(anomaly)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/admin/drill/history"
 	"ringlog/test/kit/ringlogtest"
 )
 
@@ -17,14 +18,14 @@ const (
 	// tombstonesStay is for how long a reader finds tombstones at least. A read that takes longer may miss one
 	// whose value it has seen, and is no proof.
 	tombstonesStay = time.Second
-	// nameHeader has the name of a tombstone, which has no value that could have it.
-	nameHeader = "name"
+	// tombstoneHeader has the bytes that identify a tombstone, which has no value.
+	tombstoneHeader = "id"
 )
 
 // compacted returns a topic whose segments live so short that there is always something to compact.
 func compacted() *subject {
 	return &subject{
-		topic: "compacted", partitions: 4, retries: true, table: newTable(),
+		topic: "compacted", partitions: 4, retries: true, compacted: true,
 		configs: map[string]string{
 			"cleanup.policy": "compact", "segment.bytes": "1048576", "segment.ms": "50", "min.cleanable.dirty.ratio": "0.01",
 			"delete.retention.ms": fmt.Sprint(tombstonesStay.Milliseconds()),
@@ -46,7 +47,7 @@ func TestKillWhileCompacting(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 4))
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "log.cleaner.backoff.ms=5"}})
 	s := compacted()
-	s.create(t, broker.Address, 0)
+	s.create(t, broker.Address)
 	end := newClient(t, broker.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	subjects := []*subject{s}
 
@@ -93,30 +94,20 @@ func TestKillWhileCompacting(t *testing.T) {
 	t.Logf("%d kills: %s; at least %.0f passes of compaction, %.0f records dropped", times, totals(subjects), passes, dropped)
 }
 
-// enter gives a record a key of its producer, and makes it a tombstone now and then.
-func (s *subject) enter(name Name, record *kgo.Record, random *rand.Rand) {
-	key := random.Int32N(keysEach)
-	s.enterAs(name, record, fmt.Sprintf("%d/%d", name.Producer, key), key%s.partitions, random.IntN(5) == 0)
+// nextKeyed makes a record with a key of its producer, and now and then a tombstone.
+func (s *subject) nextKeyed(producer string, random *rand.Rand) (history.ID, *kgo.Record) {
+	number := random.Int32N(keysEach)
+	return s.newKeyedRecord(producer, number%s.partitions, history.Key{Name: fmt.Sprint(producer, "/", number), Tombstone: random.IntN(5) == 0})
 }
 
-func (s *subject) enterAs(name Name, record *kgo.Record, key string, partition int32, tombstone bool) {
-	record.Key, record.Partition = []byte(key), partition
-	if tombstone {
-		record.Headers = []kgo.RecordHeader{{Key: nameHeader, Value: record.Value[:nameBytes]}}
+func (s *subject) newKeyedRecord(producer string, partition int32, key history.Key) (history.ID, *kgo.Record) {
+	id := s.history.SendKeyed(history.Stream{Producer: producer, Partition: partition}, key)
+	record := &kgo.Record{Topic: s.topic, Partition: partition, Key: []byte(key.Name), Value: valueOf(s.topic, id)}
+	if key.Tombstone {
+		record.Headers = []kgo.RecordHeader{{Key: tombstoneHeader, Value: record.Value}}
 		record.Value = nil
 	}
-	s.table.Send(name, Entry{Key: key, Partition: partition, Tombstone: tombstone})
-}
-
-// foundKeyed makes a keyedRecord of what was read.
-func foundKeyed(record *kgo.Record) keyedRecord {
-	found := keyedRecord{Offset: record.Offset, Key: string(record.Key), Tombstone: record.Value == nil}
-	if !found.Tombstone {
-		found.Name, found.Intact = parseValue(record.Value)
-	} else if len(record.Headers) == 1 && record.Headers[0].Key == nameHeader && len(record.Headers[0].Value) == nameBytes {
-		found.Name, found.Intact = parseName(record.Headers[0].Value), true
-	}
-	return found
+	return id, record
 }
 
 // checkTable reads everything and judges it. All producers are quiet.
@@ -134,9 +125,11 @@ func (s *subject) checkTable(t *testing.T, address string, client *kgo.Client) {
 			}
 			continue
 		}
-		anomalies := s.table.Check(found)
-		for _, anomaly := range anomalies[:min(len(anomalies), 20)] {
-			t.Errorf("%s: %v", s.topic, anomaly)
+		if err := s.history.Check(found, history.Gaps).Err(); err != nil {
+			t.Errorf("%s: %v", s.topic, err)
+		}
+		for _, record := range found { // the next check must find them, or what has replaced them
+			s.history.See(record)
 		}
 		return
 	}
@@ -148,20 +141,18 @@ func (s *subject) markEnds(ctx context.Context, t *testing.T, client *kgo.Client
 	t.Helper()
 	ends := map[int32]int64{}
 	for partition := range s.partitions {
-		name := s.history.Send(int32(len(s.producers)))
-		record := &kgo.Record{Topic: s.topic, Value: name.Value()}
-		s.enterAs(name, record, fmt.Sprint("end of ", partition), partition, false)
+		id, record := s.newKeyedRecord(testProducer, partition, history.Key{Name: fmt.Sprint("end of ", partition)})
 		if err := client.ProduceSync(ctx, record).FirstErr(); err != nil {
 			t.Fatalf("marking the end of partition %d of %s: %v", partition, s.topic, err)
 		}
-		s.acknowledge(name, record)
+		s.acknowledge(id, record)
 		ends[partition] = record.Offset
 	}
 	return ends
 }
 
 // readTable reads from offset 0 to the ends.
-func (s *subject) readTable(ctx context.Context, t *testing.T, address string, ends map[int32]int64) map[int32][]keyedRecord {
+func (s *subject) readTable(ctx context.Context, t *testing.T, address string, ends map[int32]int64) []history.Record {
 	t.Helper()
 	from := map[int32]kgo.Offset{}
 	for partition := range ends {
@@ -169,14 +160,14 @@ func (s *subject) readTable(ctx context.Context, t *testing.T, address string, e
 	}
 	client := newClient(t, address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.topic: from}), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	defer client.Close()
-	found := map[int32][]keyedRecord{}
+	var found []history.Record
 	for left := len(ends); left > 0; {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("reading %s: %v", s.topic, err)
 		}
 		for record := range fetches.RecordsAll() {
-			found[record.Partition] = append(found[record.Partition], foundKeyed(record))
+			found = append(found, s.identify(record))
 			if record.Offset == ends[record.Partition] {
 				left--
 			}

@@ -1,7 +1,7 @@
 package killtest
 
 // Streams add to the load of TestCut what its subjects lack: transactions, batches that bypass the commit journal,
-// a relaxed topic, and segments that are deleted and recycled. The checker of the drills judges them.
+// a relaxed topic, and segments that are deleted and recycled.
 
 import (
 	"bytes"
@@ -152,9 +152,9 @@ func (s *stream) check(t *testing.T, address string) int64 {
 	if err != nil {
 		t.Fatalf("reading %s up to %v: %v", s.topic, ends, err)
 	}
-	result := s.history.Check(append(s.deleted, found...))
-	for _, example := range result.Examples {
-		t.Errorf("%s: %s", s.topic, example)
+	result := s.history.Check(append(s.deleted, found...), history.Gaps, history.LateUnknowns)
+	if err := result.Err(); err != nil {
+		t.Errorf("%s: %v", s.topic, err)
 	}
 	if !s.relaxed {
 		if err := s.deleteChecked(ctx, kadm.NewClient(client), found); err != nil {

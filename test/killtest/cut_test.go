@@ -84,7 +84,7 @@ func newBlackout(t *testing.T, disk *loopfs.Disk) *blackout {
 		}
 		s.interval = 500 * time.Microsecond
 		s.options = append(s.options, kgo.Dialer(b.plug.dial))
-		s.create(t, address, int32(10*len(b.subjects)))
+		s.create(t, address)
 		b.subjects = append(b.subjects, s)
 	}
 	watch(t, address, b.subjects, kgo.Dialer(b.plug.dial))
@@ -192,8 +192,7 @@ func (b *blackout) check() {
 	var checked int64
 	for _, s := range b.subjects {
 		s.reread()
-		_, acknowledged, _ := s.history.counts()
-		checked += acknowledged
+		checked += int64(s.history.Acknowledged())
 	}
 	readAndCheck(b.T, address, b.subjects)
 	if b.Failed() {

@@ -20,6 +20,7 @@ import (
 
 	"ringlog/admin/disks"
 	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/history"
 	"ringlog/internal/adminwire"
 	"ringlog/meta"
 	"ringlog/test/kit/loopfs"
@@ -119,11 +120,11 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 	t.Cleanup(s.Kill)
 	s.must(s.Start(t.Context()))
 	s.must(s.AwaitInSync(t.Context()))
-	for i, topic := range s.subjects {
+	for _, topic := range s.subjects {
 		topic.partitions, topic.retries, topic.interval = 6, true, testenv.Volume(150*time.Millisecond, 10*time.Millisecond)
 		topic.configs = map[string]string{"segment.bytes": "1048576", "min.insync.replicas": fmt.Sprint(min(len(topic.replicas), 2))}
 		topic.options = []kgo.Opt{kgo.StopProducerOnDataLossDetected(), kgo.SeedBrokers(s.Brokers()...)}
-		topic.create(t, s.node.Kafka, int32(10*i))
+		topic.create(t, s.node.Kafka)
 	}
 	s.client = newClient(t, s.node.Kafka, kgo.SeedBrokers(s.Brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.UnknownTopicRetries(0), kgo.ProducerLinger(0))
@@ -282,10 +283,9 @@ func (s *diskSite) awaitWhole() {
 // awaitProgress waits until each topic has acknowledged more records.
 func (s *diskSite) awaitProgress() {
 	for _, topic := range s.subjects {
-		_, before, _ := topic.history.counts()
+		before := topic.history.Acknowledged()
 		await(s.t, topic.topic+" acknowledges records", func() bool {
-			_, now, _ := topic.history.counts()
-			return now > before+testenv.Volume[int64](10, 100)
+			return topic.history.Acknowledged() > before+testenv.Volume(10, 100)
 		})
 	}
 }
@@ -309,7 +309,7 @@ func (s *diskSite) verify() {
 				Binary    []byte `json:"value_base64"`
 			}
 			s.must(lines.Decode(&r))
-			topic.log[r.Partition] = append(topic.log[r.Partition], found(r.Offset, append(r.Binary, r.Text...)))
+			topic.log[r.Partition] = append(topic.log[r.Partition], history.Record{Partition: r.Partition, Offset: r.Offset, ID: idOf(topic.topic, append(r.Binary, r.Text...))})
 		}
 		topic.check(s.t)
 	}

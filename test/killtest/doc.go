@@ -5,9 +5,8 @@
 // there too. Of a compacted topic, a reader must end with the newest value of every
 // key.
 //
-// The package itself is the memory of what happened and the judge of what is
-// found; it knows no broker, and its own tests plant every kind of fault. The
-// load and the kills are in its test files:
+// Package history checks the records. This package adds a check of topics that are
+// created and deleted; the load and the kills are in its test files:
 //
 //	go test ./test/killtest -run TestKill -v -args -kills=25 -seed=7
 //

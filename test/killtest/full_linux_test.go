@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
+	"ringlog/admin/drill/history"
 	"ringlog/test/kit/loopfs"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
@@ -157,13 +158,13 @@ func metricsOf(t *testing.T, broker *ringlogtest.Broker) string {
 func fillingSubjects(t *testing.T, address string) []*subject {
 	t.Helper()
 	subjects := subjects()
-	for i, s := range subjects {
+	for _, s := range subjects {
 		configs := map[string]string{}
 		maps.Copy(configs, s.configs)
 		configs["segment.bytes"] = "1048576"
 		s.configs = configs
 		s.interval = testenv.Volume(50*time.Millisecond, 0) // the tests fill or stall the disk with records of their own
-		s.create(t, address, int32(10*i))
+		s.create(t, address)
 	}
 	return subjects
 }
@@ -209,16 +210,15 @@ func (s *subject) sendBatch(ctx context.Context, client *kgo.Client) error {
 
 // sendTo is sendBatch for any partition and number of records.
 func (s *subject) sendTo(ctx context.Context, client *kgo.Client, partition int32, count int) error {
-	names, records := make(map[*kgo.Record]Name, count), make([]*kgo.Record, count)
+	ids, records := make(map[*kgo.Record]history.ID, count), make([]*kgo.Record, count)
 	for i := range records {
-		name := s.history.Send(s.producers[0].number + int32(len(s.producers)))
-		records[i] = &kgo.Record{Topic: s.topic, Partition: partition, Value: name.Value()}
-		names[records[i]] = name
+		id, record := s.newRecord(testProducer, partition)
+		ids[record], records[i] = id, record
 	}
 	var first error
 	for _, result := range client.ProduceSync(ctx, records...) {
 		if result.Err == nil {
-			s.history.Acknowledge(names[result.Record], Position{result.Record.Partition, result.Record.Offset})
+			s.acknowledge(ids[result.Record], result.Record)
 		} else if first == nil {
 			first = result.Err
 		}

@@ -78,8 +78,8 @@ func testKill(t *testing.T, io string, subjects []*subject, flags ...string) {
 	random := rand.New(rand.NewPCG(seed, 0))
 
 	broker := ringlogtest.Start(t, ringlogtest.Options{IO: io, Flags: flags})
-	for i, s := range subjects {
-		s.create(t, broker.Address, int32(10*i))
+	for _, s := range subjects {
+		s.create(t, broker.Address)
 	}
 	watch(t, broker.Address, subjects)
 

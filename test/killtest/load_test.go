@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/admin/drill/history"
 )
 
 const (
@@ -36,9 +38,9 @@ type subject struct {
 	producers  []*producer
 	options    []kgo.Opt // of its producers
 	retries    bool      // its producers send again what was not answered: no failure is expected
-	history    *History
-	table      *Table             // of a compacted topic, whose records have keys; nil for another
-	log        map[int32][]Record // what was read of it so far
+	compacted  bool      // its records have keys
+	history    *history.History
+	log        map[int32][]history.Record // what was read of it so far
 }
 
 // subjects returns the topics of a test: each with another promise to keep.
@@ -95,9 +97,8 @@ func newClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// create creates a subject's topic and its producers, the first of which has
-// the number first.
-func (s *subject) create(t *testing.T, address string, first int32) {
+// create creates a subject's topic and its producers.
+func (s *subject) create(t *testing.T, address string) {
 	t.Helper()
 	configs := map[string]*string{}
 	for name, value := range s.configs {
@@ -106,7 +107,7 @@ func (s *subject) create(t *testing.T, address string, first int32) {
 	if err := s.createTopic(t.Context(), newClient(t, address), configs); err != nil {
 		t.Fatalf("creating topic %s: %v", s.topic, err)
 	}
-	s.history, s.log = newHistory(), map[int32][]Record{}
+	s.history, s.log = history.New(), map[int32][]history.Record{}
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.Lz4Compression()} {
 		options := append([]kgo.Opt{
 			kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -114,7 +115,7 @@ func (s *subject) create(t *testing.T, address string, first int32) {
 			kgo.ProducerBatchMaxBytes(64 << 10),
 		}, s.options...)
 		s.producers = append(s.producers, &producer{
-			number:  first + int32(i),
+			name:    fmt.Sprint("producer-", i),
 			subject: s,
 			client:  newClient(t, address, options...),
 			slots:   make(chan struct{}, inFlightMax),
@@ -151,9 +152,9 @@ func (s *subject) createTopic(ctx context.Context, client *kgo.Client, configs m
 	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 }
 
-// producer sends the records of one number.
+// producer sends records through one client.
 type producer struct {
-	number  int32
+	name    string
 	subject *subject
 	client  *kgo.Client
 	slots   chan struct{} // one for each record in flight
@@ -171,11 +172,10 @@ func newOnceClient(t *testing.T, address string) *kgo.Client {
 
 // sendOnce sends a record to the first partition and waits for its answer.
 func (s *subject) sendOnce(ctx context.Context, client *kgo.Client) error {
-	name := s.history.Send(s.producers[0].number + int32(len(s.producers)))
-	record := &kgo.Record{Topic: s.topic, Value: name.Value()}
+	id, record := s.newRecord(testProducer, 0)
 	err := client.ProduceSync(ctx, record).FirstErr()
 	if err == nil {
-		s.history.Acknowledge(name, Position{record.Partition, record.Offset})
+		s.acknowledge(id, record)
 	}
 	return err
 }
@@ -192,7 +192,7 @@ func (p *producer) burst(ctx context.Context, t *testing.T, random *rand.Rand) {
 			settle, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
 			if err := p.client.Flush(settle); err != nil {
-				t.Errorf("producer %d of %s still waits for answers after %s: %v", p.number, s.topic, patience, err)
+				t.Errorf("%s of %s still waits for answers after %s: %v", p.name, s.topic, patience, err)
 			}
 			return
 		case p.slots <- struct{}{}:
@@ -200,14 +200,14 @@ func (p *producer) burst(ctx context.Context, t *testing.T, random *rand.Rand) {
 		if s.interval > 0 {
 			<-time.After(s.interval)
 		}
-		name, record := s.next(p.number, random)
+		id, record := s.next(p.name, random)
 		p.client.Produce(context.Background(), record, func(record *kgo.Record, err error) {
 			<-p.slots
 			switch {
 			case err == nil:
-				s.acknowledge(name, record)
+				s.acknowledge(id, record)
 			case s.retries:
-				p.failed.Do(func() { t.Errorf("record %v of %s: %v", name, s.topic, err) })
+				p.failed.Do(func() { t.Errorf("record %v of %s: %v", id, s.topic, err) })
 			default:
 				p.refused.Store(true)
 			}
@@ -216,22 +216,38 @@ func (p *producer) burst(ctx context.Context, t *testing.T, random *rand.Rand) {
 }
 
 // next makes the next record of a producer; it counts as sent.
-func (s *subject) next(producer int32, random *rand.Rand) (Name, *kgo.Record) {
-	name := s.history.Send(producer)
-	record := &kgo.Record{Topic: s.topic, Partition: random.Int32N(s.partitions), Value: name.Value()}
-	if s.table != nil {
-		s.enter(name, record, random)
+func (s *subject) next(producer string, random *rand.Rand) (history.ID, *kgo.Record) {
+	if s.compacted {
+		return s.nextKeyed(producer, random)
 	}
-	return name, record
+	return s.newRecord(producer, random.Int32N(s.partitions))
+}
+
+// testProducer names the records that a test sends itself, apart from the load.
+const testProducer = "test"
+
+// newRecord makes a record without a key; it counts as sent.
+func (s *subject) newRecord(producer string, partition int32) (history.ID, *kgo.Record) {
+	id := s.history.Send(history.Stream{Producer: producer, Partition: partition})
+	return id, &kgo.Record{Topic: s.topic, Partition: partition, Value: valueOf(s.topic, id)}
 }
 
 // acknowledge notes that a record's produce was answered with success.
-func (s *subject) acknowledge(name Name, record *kgo.Record) {
-	at := Position{record.Partition, record.Offset}
-	s.history.Acknowledge(name, at)
-	if s.table != nil {
-		s.table.Acknowledge(name, at)
+func (s *subject) acknowledge(id history.ID, record *kgo.Record) {
+	s.history.Acknowledge(id, record.Offset, 0)
+}
+
+// identify gives a negative ID to a record whose key or value is not what was sent.
+func (s *subject) identify(record *kgo.Record) history.Record {
+	key, value := history.Key{Name: string(record.Key), Tombstone: record.Value == nil}, record.Value
+	if key.Tombstone && len(record.Headers) == 1 && record.Headers[0].Key == tombstoneHeader {
+		value = record.Headers[0].Value
 	}
+	id := idOf(s.topic, value)
+	if s.history.KeyOf(id) != key {
+		id = -1
+	}
+	return history.Record{Partition: record.Partition, Offset: record.Offset, ID: id}
 }
 
 // awaitBroker waits until the broker answers or ctx ends: a producer that does
@@ -292,7 +308,7 @@ func (w *watcher) run(ctx context.Context, t *testing.T, subjects []*subject) {
 		}
 		for record := range fetches.RecordsAll() {
 			at := slices.IndexFunc(subjects, func(s *subject) bool { return s.topic == record.Topic })
-			subjects[at].history.See(Position{record.Partition, record.Offset}, record.Value)
+			subjects[at].history.See(subjects[at].identify(record))
 		}
 	}
 }
@@ -330,7 +346,7 @@ func (s *subject) read(t *testing.T, address string) {
 			if !wanted {
 				continue
 			}
-			s.log[record.Partition] = append(s.log[record.Partition], found(record.Offset, record.Value))
+			s.log[record.Partition] = append(s.log[record.Partition], s.identify(record))
 			if record.Offset+1 >= end {
 				delete(left, record.Partition)
 			}
@@ -341,12 +357,12 @@ func (s *subject) read(t *testing.T, address string) {
 // check judges a subject and shows the first contradictions.
 func (s *subject) check(t *testing.T) {
 	t.Helper()
-	anomalies := s.history.Check(s.log, true)
-	for _, anomaly := range anomalies[:min(len(anomalies), 20)] {
-		t.Errorf("%s: %v", s.topic, anomaly)
+	var final []history.Record
+	for _, records := range s.log {
+		final = append(final, records...)
 	}
-	if len(anomalies) > 20 {
-		t.Errorf("%s: and %d more", s.topic, len(anomalies)-20)
+	if err := s.history.Check(final).Err(); err != nil {
+		t.Errorf("%s: %v", s.topic, err)
 	}
 }
 
@@ -371,8 +387,7 @@ func startLoad(t *testing.T, subjects []*subject, random *rand.Rand) *load {
 // awaitAcknowledgement keeps a slow machine from killing the broker before there is anything to lose.
 func awaitAcknowledgement(t *testing.T, s *subject) {
 	await(t, "a first acknowledgement", func() bool {
-		_, acknowledged, _ := s.history.counts()
-		return acknowledged > 0 || t.Failed()
+		return s.history.Acknowledged() > 0 || t.Failed()
 	})
 }
 
@@ -384,13 +399,14 @@ func (l *load) finish() {
 
 // totals returns what all subjects counted, as text.
 func totals(subjects []*subject) string {
-	var sent, acknowledged, seen int64
+	var sent, acknowledged, seen int
 	for _, s := range subjects {
-		a, b, c := s.history.counts()
-		sent, acknowledged, seen = sent+a, acknowledged+b, seen+c
+		sent += int(s.history.Next())
+		acknowledged += s.history.Acknowledged()
+		seen += s.history.Seen()
 	}
 	return fmt.Sprintf("%d records sent, %d acknowledged, %d shown to a consumer meanwhile", sent, acknowledged, seen)
 }
 
 // reread forgets what was read, so that everything is read and judged again.
-func (s *subject) reread() { s.log = map[int32][]Record{} }
+func (s *subject) reread() { s.log = map[int32][]history.Record{} }

@@ -64,7 +64,7 @@ func TestKillWithMembers(t *testing.T) {
 		"--set", "group.consumer.heartbeat.interval.ms=50", "--set", "group.consumer.min.heartbeat.interval.ms=50",
 		"--set", "group.consumer.session.timeout.ms=1000", "--set", "group.consumer.min.session.timeout.ms=500",
 	}})
-	crews := []*crew{newCrew(t, broker.Address, "classic", 0), newCrew(t, broker.Address, "consumer", 10, kgo.ServerSideBalancer())}
+	crews := []*crew{newCrew(t, broker.Address, "classic"), newCrew(t, broker.Address, "consumer", kgo.ServerSideBalancer())}
 	subjects := []*subject{crews[0].subject, crews[1].subject}
 	times := 2 * *killsFlag
 	for kills := 0; kills < times && !t.Failed(); kills++ {
@@ -100,11 +100,11 @@ func TestKillWithMembers(t *testing.T) {
 	}
 }
 
-// newCrew creates a topic, its producers, the first of which has the number first, and a group with two members.
-func newCrew(t *testing.T, address, group string, first int32, options ...kgo.Opt) *crew {
+// newCrew creates a topic, its producers, and a group with two members.
+func newCrew(t *testing.T, address, group string, options ...kgo.Opt) *crew {
 	t.Helper()
 	s := &subject{topic: "of-" + group, partitions: 6, retries: true, options: []kgo.Opt{kgo.StopProducerOnDataLossDetected()}}
-	s.create(t, address, first)
+	s.create(t, address)
 	c := &crew{T: t, group: group, subject: s, address: address, options: options, partitions: s.partitions, committed: map[int32]int64{}}
 	t.Cleanup(c.disband)
 	c.join()
@@ -138,7 +138,7 @@ func (c *crew) join() {
 		for {
 			fetches := client.PollFetches(ctx)
 			for record := range fetches.RecordsAll() {
-				c.subject.history.See(Position{record.Partition, record.Offset}, record.Value)
+				c.subject.history.See(c.subject.identify(record))
 			}
 			if ctx.Err() != nil || fetches.IsClientClosed() {
 				return
@@ -192,12 +192,11 @@ func (c *crew) grow() {
 	if err != nil {
 		c.Fatalf("adding a partition: %v", err)
 	}
-	name := c.subject.history.Send(c.subject.producers[0].number + int32(len(c.subject.producers)))
-	record := &kgo.Record{Topic: c.subject.topic, Partition: c.partitions, Value: name.Value()}
+	id, record := c.subject.newRecord(testProducer, c.partitions)
 	if err := client.ProduceSync(ctx, record).FirstErr(); err != nil {
 		c.Fatalf("the first record of a new partition: %v", err)
 	}
-	c.subject.history.Acknowledge(name, Position{record.Partition, record.Offset})
+	c.subject.acknowledge(id, record)
 	c.partitions++
 }
 
@@ -282,8 +281,7 @@ func (c *crew) awaitSettled() {
 			records += end.Offset
 			behind = behind || end.Offset > 0 && committed[end.Partition] != end.Offset
 		})
-		_, _, seen := c.subject.history.counts()
-		return !behind && seen == records
+		return !behind && int64(c.subject.history.Seen()) == records
 	})
 }
 

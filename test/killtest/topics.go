@@ -1,6 +1,12 @@
 package killtest
 
-import "sync"
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"ringlog/admin/drill/history"
+)
 
 // Topics is what somebody was told who creates and deletes topics, puts records
 // into them, and uses their names again. Its methods may be called from any
@@ -63,32 +69,32 @@ func (s *Topics) Acknowledge(name string) { s.change(name, func(t *topicState) {
 
 // Check judges what is found, the end offset of each topic, while nobody changes
 // any, and goes on from there.
-func (s *Topics) Check(found map[string]int64) []Anomaly {
+func (s *Topics) Check(found map[string]int64) history.Result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var c checker
-	for _, name := range sortedKeys(s.known) {
+	var result history.Result
+	for _, name := range slices.Sorted(maps.Keys(s.known)) {
 		state := s.known[name]
 		end, there := found[name]
 		switch {
 		case there && !state.there && !state.asked:
-			c.report(KindBack, "topic %s was deleted, or never made, and is there", name)
+			result.Add(history.Resurrected, "topic %s was deleted, or never made, and is there", name)
 		case !there && state.there && !state.asked:
-			c.report(KindLost, "topic %s was created and is gone", name)
+			result.Add(history.Lost, "topic %s was created and is gone", name)
 		case there && end < state.acknowledged:
-			c.report(KindShrunk, "topic %s ends at %d; %d records were acknowledged", name, end, state.acknowledged)
+			result.Add(history.Lost, "topic %s ends at %d; %d records were acknowledged", name, end, state.acknowledged)
 		case there && end > state.sent:
-			c.report(KindForeign, "topic %s ends at %d; %d records were sent since it was created", name, end, state.sent)
+			result.Add(history.Corrupt, "topic %s ends at %d; %d records were sent since it was created", name, end, state.sent)
 		}
 		if !there {
 			*state = topicState{}
 		}
 		state.there, state.asked = there, false
 	}
-	for _, name := range sortedKeys(found) {
+	for _, name := range slices.Sorted(maps.Keys(found)) {
 		if s.known[name] == nil {
-			c.report(KindForeign, "topic %s was created by nobody", name)
+			result.Add(history.Corrupt, "topic %s was created by nobody", name)
 		}
 	}
-	return c.anomalies
+	return result
 }

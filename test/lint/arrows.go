@@ -104,7 +104,7 @@ var arrows = []arrow{
 	{"test/kit/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
 	{"test/kit/kubenode", []string{"internal/auth/devcert"}, "it runs Kubernetes, and the broker only as an image"},
 	{"test/kit/testenv", []string{"internal/base/fsinfo"}, "any test may use it"},
-	{"test/kit/...", []string{"admin/drill/devcluster", "admin/drill/loopdev"}, "test helpers run the binary and do not link the broker"},
+	{"test/kit/...", []string{"admin/drill/devcluster", "admin/drill/history", "admin/drill/loopdev"}, "test helpers run the binary and do not link the broker"},
 	{"test/sim", append([]string{"engine/...", "engine/replica", "group/coord", "group", "cluster/controller", "raftctl/raftnode", "replication"}, leaves...), "the simulation runs only code without goroutines"},
 	{"test/clientsim", append([]string{"client", "admin/drill/history", "frontend/...", "broker", "engine/...", "group"}, leaves...), "it assembles brokers without sockets or a quorum"},
 	{"test/cuttest", []string{"engine", "engine/replica", "record"}, "power is cut under the engine with the replica that it will run, and nothing above"},
@@ -123,7 +123,7 @@ var innards = []string{"internal/base/...", "internal/adminwire", "group/census"
 	"broker/admission", "broker/clientmetrics", "cluster/rpc", "group/deadletter", "replication/lostlogs", "internal/nativewire", "replication/salvage", "group/txn", "frontend/security", "internal/auth/clientauth", "internal/auth/jaas", "internal/auth/kerberos", "internal/auth/securedial", "internal/auth/tlsconn"}
 
 // scenery may be imported by everybody's tests.
-var scenery = []string{"test/kit/...", "admin/drill/devcluster", "internal/auth/devcert"}
+var scenery = []string{"admin/drill/history", "test/kit/...", "admin/drill/devcluster", "internal/auth/devcert"}
 
 func arrowOf(name string) (row arrow, found bool) {
 	root := func(a arrow) string { return strings.TrimSuffix(a.from, "/...") }
@@ -209,8 +209,8 @@ var homes = []struct {
 	{"go.etcd.io/bbolt", []string{"raftctl/..."}, false, "bbolt keeps the metadata log; everything else is stored through engine/disk"},
 	{"github.com/panjf2000/gnet/", []string{"net/loop/..."}, false, "event loops live in net/loop"},
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},
-	{"github.com/twmb/franz-go/pkg/kgo", []string{"test/mirrortest", "broker/mirror", "admin/...", "group/groupadmin", "group/offsetreset", "group/redrive", "internal/base/bulk", "perf/lab", "admin/drill/...", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
-	{"github.com/twmb/franz-go/pkg/kadm", []string{"test/mirrortest", "admin/...", "group/groupadmin", "group/offsetreset", "group/redrive", "internal/base/bulk", "perf/lab", "admin/drill/...", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
+	{"github.com/twmb/franz-go/pkg/kgo", []string{"test/mirrortest", "test/kit/tracked", "broker/mirror", "admin/...", "group/groupadmin", "group/offsetreset", "group/redrive", "internal/base/bulk", "perf/lab", "admin/drill/...", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
+	{"github.com/twmb/franz-go/pkg/kadm", []string{"test/mirrortest", "test/kit/tracked", "admin/...", "group/groupadmin", "group/offsetreset", "group/redrive", "internal/base/bulk", "perf/lab", "admin/drill/...", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
 	{"github.com/twmb/franz-go/pkg/kmsg", []string{"perf/lab", "perf/wiretap", "broker/mirror", "admin/...", "group/txn", "internal/auth/clientauth", "admin/drill/...", "frontend/kafka/...", "group", "group/groupadmin", "perf/...", "cmd/...", "tools/...", "test/kit/ringlogtest"}, true, "Kafka's messages end in frontend/kafka, but for what is stored in Kafka's formats; inside, pass our own types"},
 	{"github.com/twmb/franz-go/pkg/kerr", []string{"perf/ending", "broker/mirror", "admin/...", "group/groupadmin", "group/offsetreset", "group/redrive", "internal/base/bulk", "perf/lab", "internal/auth/clientauth", "admin/drill", "frontend/kafka/...", "perf/...", "cmd/...", "tools/..."}, true, "Kafka's error codes are set in frontend/kafka and nowhere else: return a sentinel"},
 	{"github.com/spf13/cobra", []string{"cmd/..."}, false, "flags belong to the command line"},

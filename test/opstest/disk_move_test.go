@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"ringlog/admin/drill/devcluster"
 	"ringlog/internal/base/pacing"
 	"ringlog/test/kit/testenv"
+	"ringlog/test/kit/tracked"
 )
 
 const moveRate = "replica.alter.log.dirs.io.max.bytes.per.second"
@@ -97,21 +97,18 @@ func TestKillsDuringDiskMoves(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := startBrokerWithDisks(t)
 	s.run("topic create orders -p 4 --config segment.bytes=1048576", "")
-	client := s.client(kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
+	client := s.client(kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), tracked.Partitioner())
 	ctx, stop := context.WithCancel(t.Context())
-	var acked atomic.Int64
-	value := func(number int64) string { return fmt.Sprintf("%08d%s", number, strings.Repeat("x", 4000)) }
+	orders := tracked.NewTopic("orders")
 	loaded := make(chan error, 1)
 	go func() {
 		var err error
 		for err == nil && pacing.Sleep(ctx, 10*time.Millisecond) == nil {
 			records := make([]*kgo.Record, 8)
 			for i := range records {
-				records[i] = &kgo.Record{Topic: "orders", Value: []byte(value(acked.Load() + int64(i)))}
+				records[i] = orders.NewRecord("load", i%4, make([]byte, 4000))
 			}
-			if err = client.ProduceSync(t.Context(), records...).FirstErr(); err == nil {
-				acked.Add(int64(len(records)))
-			}
+			err = orders.Produce(t.Context(), client, records...)
 		}
 		loaded <- err
 	}()
@@ -119,10 +116,10 @@ func TestKillsDuringDiskMoves(t *testing.T) {
 	moves, poll := 0, time.NewTicker(200*time.Microsecond)
 	defer poll.Stop()
 	for round := range testenv.Volume(6, 120) {
-		before := acked.Load()
+		before := orders.Acknowledged()
 		must(t, devcluster.Await(ctx, "acknowledgements", func(context.Context) error {
-			if acked.Load() < before+16 {
-				return fmt.Errorf("%d records", acked.Load())
+			if orders.Acknowledged() < before+16 {
+				return fmt.Errorf("%d records", orders.Acknowledged())
 			}
 			return nil
 		}))
@@ -137,7 +134,7 @@ func TestKillsDuringDiskMoves(t *testing.T) {
 			}
 		}
 		n.Kill()
-		t.Logf("killed with %d records and %d future, %d moved and %d stale directories", acked.Load(),
+		t.Logf("killed with %d records and %d future, %d moved and %d stale directories", orders.Acknowledged(),
 			len(moveDirectories(dirs, "future")), len(moveDirectories(dirs, "moved")), len(moveDirectories(dirs, "stale")))
 		must(t, n.Start(ctx))
 	}
@@ -166,12 +163,9 @@ func TestKillsDuringDiskMoves(t *testing.T) {
 
 	stop()
 	must(t, <-loaded)
-	stored := slices.Sorted(strings.FieldsSeq(s.run("consume orders --until end", "")))
-	for number := range max(acked.Load(), int64(len(stored))) {
-		if number >= min(acked.Load(), int64(len(stored))) || stored[number] != value(number) {
-			t.Fatalf("%d records were acknowledged and %d are stored; they differ at number %d", acked.Load(), len(stored), number)
-		}
-	}
+	reading, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
+	defer cancel()
+	must(t, orders.Verify(reading, s.client(kgo.ConsumeTopics(orders.Name))))
 }
 
 func TestAlterReplicaLogDirs(t *testing.T) {

@@ -1,17 +1,18 @@
 package releasetest
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/admin/drill/devcluster"
 	"ringlog/test/kit/testenv"
+	"ringlog/test/kit/tracked"
 )
 
 // The release has to replay the journal and the staging file as this tree's write policy left them.
@@ -20,20 +21,31 @@ func TestReleaseServesAcknowledgedRecordsAfterAKillUnderLoad(t *testing.T) {
 		before := installAt(t, u.old, "", largeJournal)
 		after := installAt(t, u.current, before.DataDirectory, largeJournal)
 		before.Restart()
-		before.client("", "topic create durable -p 2")
-		before.client("", "topic create relaxed -p 2 -c flush.messages=1000000")
+		topics := before.createLoadTopics(2)
 		for range testenv.Volume(2, 10) {
 			before.Stop()
 			after.Restart()
-			acknowledged := after.killUnderLoad()
+			after.killUnderLoad(topics)
 			before.Restart()
-			before.expectRecords(acknowledged)
+			before.expectRecords(topics)
 		}
 	})
 }
 
-// killUnderLoad kills the broker once every producer has made progress, and returns the acknowledged records.
-func (in installation) killUnderLoad() (acknowledged []*kgo.Record) {
+// loadTopics are a durable and a relaxed topic, with all that was ever sent to them.
+type loadTopics struct {
+	all        []*tracked.Topic
+	partitions int
+}
+
+func (in installation) createLoadTopics(partitions int) loadTopics {
+	in.client("", fmt.Sprintf("topic create durable -p %d", partitions))
+	in.client("", fmt.Sprintf("topic create relaxed -p %d -c flush.messages=1000000", partitions))
+	return loadTopics{[]*tracked.Topic{tracked.NewTopic("durable"), tracked.NewTopic("relaxed")}, partitions}
+}
+
+// killUnderLoad kills the broker once every producer has made progress.
+func (in installation) killUnderLoad(topics loadTopics) {
 	const (
 		window          = 8 // records in flight for each producer
 		acknowledgedMin = 40
@@ -42,35 +54,31 @@ func (in installation) killUnderLoad() (acknowledged []*kgo.Record) {
 	defer cancel()
 	noise := make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	var mutex sync.Mutex
 	var progress, writers sync.WaitGroup
 	var clients []*kgo.Client
-	for _, topic := range []string{"durable", "relaxed"} {
+	for _, topic := range topics.all {
 		for _, size := range []struct{ min, max int }{{16, 1 << 10}, {64 << 10, 128 << 10}, {128 << 10, 400 << 10}} {
 			client := in.connect(kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()),
-				kgo.ProducerBatchMaxBytes(int32(size.max+256)), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+				kgo.ProducerBatchMaxBytes(int32(size.max+256)), tracked.Partitioner())
 			clients = append(clients, client)
 			progress.Add(1)
-			count, progressed := 0, sync.OnceFunc(progress.Done)
+			count, progressed := new(atomic.Int64), sync.OnceFunc(progress.Done)
 			context.AfterFunc(ctx, progressed)
-			for range window {
+			for writer := range window {
+				name := fmt.Sprintf("writer %d of up to %d bytes", writer, size.max)
 				writers.Go(func() {
-					for ctx.Err() == nil {
+					for n := writer; ctx.Err() == nil; n++ {
 						value := noise[rand.N(len(noise)-size.max):][:size.min+rand.N(size.max-size.min)]
-						record, err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: value}).First()
-						if err != nil {
+						if err := topic.Produce(ctx, client, topic.NewRecord(name, n%topics.partitions, value)); err != nil {
 							if ctx.Err() == nil {
-								in.t.Errorf("produce to %s: %v", topic, err)
+								in.t.Errorf("produce to %s: %v", topic.Name, err)
 							}
 							cancel()
 							return
 						}
-						mutex.Lock()
-						acknowledged = append(acknowledged, record)
-						if count++; count == acknowledgedMin {
+						if count.Add(1) == acknowledgedMin {
 							progressed()
 						}
-						mutex.Unlock()
 					}
 				})
 			}
@@ -85,34 +93,16 @@ func (in installation) killUnderLoad() (acknowledged []*kgo.Record) {
 	}
 	writers.Wait()
 	must(in.t, err)
-	return acknowledged
 }
 
-// expectRecords checks that each record is served at its offset.
-func (in operator) expectRecords(records []*kgo.Record) {
-	position := func(r *kgo.Record) string { return fmt.Sprintf("%s/%d at offset %d", r.Topic, r.Partition, r.Offset) }
-	missing := map[string][]byte{}
-	for _, r := range records {
-		missing[position(r)] = r.Value
-	}
-	if len(missing) != len(records) {
-		in.t.Fatalf("%d records were acknowledged at %d offsets", len(records), len(missing))
-	}
-	consumer := in.connect(kgo.ConsumeTopics("durable", "relaxed"))
-	defer consumer.Close()
+// expectRecords reads both topics from their start and checks them.
+func (in operator) expectRecords(topics loadTopics) {
 	ctx, cancel := context.WithTimeout(in.t.Context(), devcluster.Timeout)
 	defer cancel()
-	for len(missing) > 0 {
-		fetches := consumer.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			in.t.Fatalf("%d of %d acknowledged records were not served: %v", len(missing), len(records), err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			if want, ok := missing[position(r)]; ok && !bytes.Equal(r.Value, want) {
-				in.t.Errorf("%s differs from the acknowledged record", position(r))
-			}
-			delete(missing, position(r))
-		})
+	for _, topic := range topics.all {
+		consumer := in.connect(kgo.ConsumeTopics(topic.Name))
+		must(in.t, topic.Verify(ctx, consumer))
+		consumer.Close()
+		in.t.Logf("%d acknowledged records of %s were served", topic.Acknowledged(), topic.Name)
 	}
-	in.t.Logf("%d acknowledged records were served", len(records))
 }

@@ -9,22 +9,21 @@ func TestDataOfEightShardsOpensWhole(t *testing.T) {
 		before := installAt(t, u.old, "", "--set", "shards=8")
 		after := installAt(t, u.current, before.DataDirectory, "--set", "shards=8")
 		before.Restart()
-		before.client("", "topic create durable -p 8")
-		before.client("", "topic create relaxed -p 8 -c flush.messages=1000000")
+		topics := before.createLoadTopics(8)
 		for _, stopped := range []bool{false, true} {
-			acknowledged := before.killUnderLoad()
+			before.killUnderLoad(topics)
 			if stopped {
 				before.Restart()
 				before.Stop()
 			}
 			after.Restart()
-			after.expectRecords(acknowledged)
+			after.expectRecords(topics)
 			if inUse := after.Metric("ringlog_engine_shards_in_use"); inUse != 1 {
 				t.Errorf("%v shards are in use after the upgrade", inUse)
 			}
-			acknowledged = append(acknowledged, after.killUnderLoad()...)
+			after.killUnderLoad(topics)
 			before.Restart()
-			before.expectRecords(acknowledged)
+			before.expectRecords(topics)
 		}
 	})
 }

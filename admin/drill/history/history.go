@@ -2,6 +2,9 @@
 // read, and checks that against the topic's final contents. A send that failed
 // or got no response has an unknown outcome: it may be stored once or not at all.
 //
+// It is the one checker of acknowledged records, for the drills and the tests. It does no I/O and reads no clock.
+// A record is known by its ID alone, so the workload verifies the contents when it reads the ID back.
+//
 // This package is implementation, and can change in any release.
 package history
 
@@ -36,16 +39,24 @@ type Stream struct {
 	Partition int32
 }
 
+// Key is the key of a record in a compacted topic.
+type Key struct {
+	Name      string
+	Tombstone bool
+}
+
+// send is kept small, because a long test has millions.
 type send struct {
-	Stream
+	*stream
 	floor                 int64 // end of the records acknowledged before this send began
 	offset                int64
 	acknowledged, aborted bool
 }
 
-type progress struct {
-	id ID // the latest acknowledged send
-	at time.Duration
+type stream struct {
+	Stream
+	latest ID // the latest acknowledged send, or -1
+	at     time.Duration
 }
 
 // History is safe for concurrent use.
@@ -53,7 +64,10 @@ type History struct {
 	mu           sync.Mutex
 	sends        []send
 	transactions [][]ID // of unknown outcome
-	streams      map[Stream]progress
+	streams      map[Stream]*stream
+	keys         map[ID]Key
+	tombstones   map[string]ID // the newest that was sent for each key
+	seen         map[Record]bool
 	ends         map[int32]int64
 	read         map[string]map[Record]bool
 	longestGap   time.Duration
@@ -62,7 +76,10 @@ type History struct {
 
 // New returns an empty history. Each of the readers must read the whole topic.
 func New(readers ...string) *History {
-	h := &History{streams: map[Stream]progress{}, ends: map[int32]int64{}, read: map[string]map[Record]bool{}}
+	h := &History{
+		streams: map[Stream]*stream{}, keys: map[ID]Key{}, tombstones: map[string]ID{},
+		seen: map[Record]bool{}, ends: map[int32]int64{}, read: map[string]map[Record]bool{},
+	}
 	for _, reader := range readers {
 		h.read[reader] = map[Record]bool{}
 	}
@@ -70,11 +87,33 @@ func New(readers ...string) *History {
 }
 
 // Send records that a send is about to begin.
-func (h *History) Send(stream Stream) ID {
+func (h *History) Send(to Stream) ID {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.sends = append(h.sends, send{Stream: stream, floor: h.ends[stream.Partition]})
+	if h.streams[to] == nil {
+		h.streams[to] = &stream{Stream: to, latest: -1}
+	}
+	h.sends = append(h.sends, send{stream: h.streams[to], floor: h.ends[to.Partition]})
 	return ID(len(h.sends) - 1)
+}
+
+// SendKeyed is Send for a record that compaction may replace with a later one. A key belongs to one stream.
+func (h *History) SendKeyed(to Stream, key Key) ID {
+	id := h.Send(to)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.keys[id] = key
+	if key.Tombstone {
+		h.tombstones[key.Name] = id
+	}
+	return id
+}
+
+// KeyOf returns the key that was given to SendKeyed, or the zero Key.
+func (h *History) KeyOf(id ID) Key {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.keys[id]
 }
 
 // Acknowledge records a successful response and its time. A negative offset is unknown (acks=0).
@@ -84,10 +123,10 @@ func (h *History) Acknowledge(id ID, offset int64, at time.Duration) {
 	s := &h.sends[id]
 	s.acknowledged, s.offset = true, offset
 	h.ends[s.Partition] = max(h.ends[s.Partition], offset+1)
-	if last, ok := h.streams[s.Stream]; ok {
-		h.longestGap = max(h.longestGap, at-last.at)
+	if s.latest >= 0 {
+		h.longestGap = max(h.longestGap, at-s.at)
 	}
-	h.streams[s.Stream] = progress{id, at}
+	s.latest, s.at = id, at
 }
 
 // EndTransaction settles sends in place of Acknowledge. Readers must use read_committed.
@@ -108,6 +147,32 @@ func (h *History) Read(reader string, record Record) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.read[reader][record] = true
+}
+
+// See records a delivery to a consumer that need not read the whole topic.
+func (h *History) See(record Record) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.seen[record] = true
+}
+
+// Seen returns the number of different records that were given to See.
+func (h *History) Seen() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.seen)
+}
+
+// Acknowledged returns the number of acknowledged sends.
+func (h *History) Acknowledged() (count int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range h.sends {
+		if s.acknowledged {
+			count++
+		}
+	}
+	return count
 }
 
 // ReadByAll reports whether every reader has seen the record.
@@ -147,8 +212,8 @@ func (h *History) Next() ID {
 func (h *History) Reached(stream Stream, id ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	last, ok := h.streams[stream]
-	return ok && last.id >= id
+	s := h.streams[stream]
+	return s != nil && s.latest >= id
 }
 
 // TakeLongestGap returns the longest time between two acknowledgements of one stream since the previous call.
