@@ -148,7 +148,7 @@ func testHangingDisk(t *testing.T) {
 	awaitHealth(t, broker, http.StatusOK, "has a disk that does not respond")
 	awaitLog(t, broker, "the disk is not responding")
 	slow := broker.Metric("ringlog_engine_slow_total") // each shard counts
-	if broker.Metric("ringlog_engine_oldest_operation_seconds") < 5 || slow == 0 || slow > 1 && ringlogtest.ShardSettings() == nil {
+	if broker.Metric("ringlog_engine_oldest_operation_seconds") < 5 || slow == 0 || slow > ringlogtest.DefaultShards && ringlogtest.ShardSettings() == nil {
 		t.Error("the metrics do not say that the disk does not answer")
 	}
 	fs.Heal()
