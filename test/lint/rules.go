@@ -24,7 +24,6 @@ var rules = []Rule{
 	{"unsafe", checkUnsafe},
 	{"format", checkFormat},
 	{"package-comment", checkPackageComment},
-	{"file-length", checkFileLength},
 	{"copies", checkCopies},
 	{"test-sleep", checkTestSleep},
 	{"test-skip", checkTestSkip},

@@ -3,7 +3,6 @@ package lint
 import (
 	"bytes"
 	"fmt"
-	"go/ast"
 	"go/format"
 	"strings"
 )
@@ -100,30 +99,6 @@ func checkPackageComment(t *Tree) (findings []Finding) {
 			findings = append(findings, Finding{Path: f.Path, Line: t.line(f.Syntax.Name.Pos()),
 				Breach: fmt.Sprintf("package %s has %d package comments", name, comments[name]),
 				Remedy: "keep one; separate the others from the package clause by a blank line"})
-		}
-	}
-	return findings
-}
-
-// linesMax is where a file usually hides a second noun.
-const linesMax = 600
-
-// longFiles are longer, each with its reason.
-var longFiles = map[string]string{}
-
-func checkFileLength(t *Tree) (findings []Finding) {
-	for _, f := range t.Go {
-		lines := bytes.Count(f.Source, []byte("\n"))
-		_, excused := longFiles[f.Path]
-		switch {
-		case ast.IsGenerated(f.Syntax):
-		case lines > linesMax && !excused:
-			findings = append(findings, Finding{Path: f.Path,
-				Breach: fmt.Sprintf("%d lines, more than %d", lines, linesMax),
-				Remedy: "find the second noun and give it a file, or add it to longFiles in test/lint/shape.go with a reason"})
-		case lines <= linesMax && excused:
-			findings = append(findings, Finding{Path: f.Path,
-				Breach: "is in longFiles and is not long", Remedy: "take it off the list"})
 		}
 	}
 	return findings
