@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"fmt"
-	"slices"
 )
 
 // Abandon closes a log that recovery found incomplete, and leaves its files as they are. It is then one of Unknown.
@@ -15,19 +14,23 @@ func (e *Engine) Abandon(ctx context.Context, id LogID) error {
 		s := l.shard
 		s.opening[id] = true
 		defer delete(s.opening, id)
-		err := s.detachLog(j, l)
+		s.closeLog(l)
+		defer s.retire(l)
+		err := l.closeFiles(j)
 		e.registry.addUnknown(id)
 		return err
 	})
 }
 
-// detachLog takes an open log out of the shard and closes its files.
-func (s *shard) detachLog(j *job, l *Log) error {
+// closeLog closes an open log and detaches it from the shard. The caller closes its files, and then retires it.
+func (s *shard) closeLog(l *Log) {
 	l.shut(ErrClosed)
 	s.engine.registry.remove(l.id)
-	delete(s.names, l.id)
-	s.logs = slices.DeleteFunc(s.logs, func(open *Log) bool { return open == l })
-	s.counters.logs.Add(-1)
+	s.detach(l)
+}
+
+// closeFiles closes the files of a closed log once nothing uses them. REQUIRES: j holds the log.
+func (l *Log) closeFiles(j *job) error {
 	if err := l.drain(j, 1); err != nil {
 		return err
 	}

@@ -116,6 +116,8 @@ type Log struct {
 	meta        pair    // log.meta
 	jobs        int     // that work on this log: it is not given up before they end
 
+	slots [listCount]int32 // its index in each list of the shard, plus one; 0 if it is not there
+
 	renaming int // renames in flight that jobs began within a view
 
 	dirtyCounted int64  // of it in counters.dirtyBytes
@@ -391,9 +393,7 @@ func (l *Log) shut(err error) {
 	l.published.closed.Store(true)
 	l.shard.joins.wake(l)
 	l.invalidateCold()
-	l.shard.timers.clear(&l.lazy.timer)
-	l.shard.timers.clear(&l.side.retry)
-	l.shard.timers.clear(&l.space.retry)
+	l.shard.clearTimers(l)
 	if l.failed != nil {
 		l.shard.counters.poisoned.Add(-1)
 	}

@@ -147,4 +147,5 @@ func (s *shard) releaseWrites() {
 			s.commit.releaseMemory(w)
 		}
 	}
+	s.dropLists()
 }

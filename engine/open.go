@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
@@ -55,9 +54,9 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	l.meta = pair{directory: l.directory, name: segment.ManifestName}
 	began := s.options.Monotonic()
 	l.jobs++
-	s.loads.logs = append(s.loads.logs, l)
+	s.loads.logs.push(l)
 	err := l.open(j, create)
-	s.loads.logs = slices.DeleteFunc(s.loads.logs, func(other *Log) bool { return other == l })
+	s.loads.logs.remove(l)
 	l.jobs--
 	if err == nil && s.err != nil { // it has failed meanwhile
 		err = fmt.Errorf("%w: %w", ErrPoisoned, s.err)
@@ -75,6 +74,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		s.openedBefore[l.id] = true
 		l.closed = fmt.Errorf("%w: %s", ErrClosed, l.label)
 		l.giveUp(j)
+		s.retire(l)
 		_ = l.replica.Restore(nil) // frees what it has loaded, because it gets no EventClosing
 		return nil, fmt.Errorf("engine: open %s (%s): %w", l.label, l.id, err)
 	}
@@ -82,11 +82,9 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		s.volume.ends.Delete(l.id)
 	}
 	s.counters.recoveredNanos.Add(int64(s.options.Monotonic() - began))
-	s.counters.logs.Add(1)
 	l.HoldCompaction(spec.HoldCompaction)
 	l.fileCheck.at = s.now
-	s.names[l.id] = l
-	s.logs = append(s.logs, l)
+	s.attach(l)
 	l.home.Store(int32(s.number))
 	l.holder.Store(int32(s.number))
 	s.engine.registry.add(l)

@@ -139,6 +139,11 @@ func (r *overtakeRig) tick() error {
 }
 
 func (r *overtakeRig) await(condition func() bool) {
+	unchecked := condition
+	condition = func() bool {
+		r.checkLogs()
+		return unchecked()
+	}
 	for !condition() {
 		r.must(r.tick())
 	}

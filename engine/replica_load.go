@@ -40,8 +40,8 @@ func (h *heldSnapshots) release(bytes int64) { h.bytes.Add(-bytes) }
 
 // replicaLoads is a shard's state of loading.
 type replicaLoads struct {
-	logs          []*Log // that are being opened
-	restoredBytes int    // since the last sweep
+	logs          logList // that are being opened
+	restoredBytes int     // since the last sweep
 }
 
 // noteRestored makes room for the next snapshots. The sweep does not pause, because loading would outrun it.
@@ -51,7 +51,7 @@ func (s *shard) noteRestored(bytes int) {
 		return
 	}
 	s.loads.restoredBytes = 0
-	for _, logs := range [][]*Log{s.logs, s.loads.logs} {
+	for _, logs := range [][]*Log{s.logs, s.loads.logs.snapshot()} {
 		for _, l := range logs {
 			for l.sweep() > 0 {
 			}

@@ -65,8 +65,8 @@ func TestLogIsSweptWhileItOpens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if replica.expired != 0 || len(l.shard.loads.logs) != 0 {
-		t.Errorf("%d entries are left to free, and %d logs count as opening", replica.expired, len(l.shard.loads.logs))
+	if replica.expired != 0 || l.shard.loads.logs.count != 0 {
+		t.Errorf("%d entries are left to free, and %d logs count as opening", replica.expired, l.shard.loads.logs.count)
 	}
 }
 

@@ -412,7 +412,9 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 		entry, _ := l.checkpointEntry()
 		s.checkpointer.put(entry)
 	}
-	if err := s.detachLog(j, l); err != nil {
+	s.closeLog(l)
+	defer s.retire(l)
+	if err := l.closeFiles(j); err != nil {
 		return err
 	}
 	return s.removeLog(j, l.id, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)

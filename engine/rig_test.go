@@ -154,6 +154,13 @@ func (r *rig) crash() {
 	_ = d.Close()
 }
 
+// checkLogs verifies the invariants of the logs' lifecycle.
+func (r *rig) checkLogs() {
+	if err := r.step.CheckLogs(); err != nil {
+		r.Fatal(err)
+	}
+}
+
 // settle turns until nothing happens any more without a clock.
 func (r *rig) settle() {
 	r.Helper()
@@ -162,6 +169,7 @@ func (r *rig) settle() {
 			r.Fatalf("turn: %v", err)
 		}
 		if r.step.Idle() {
+			r.checkLogs()
 			return
 		}
 	}

@@ -94,6 +94,8 @@ type shardRun struct {
 
 	completions uint64 // of disk operations
 
+	lists [listCount]*logList // all lists of logs, here and in the mechanisms below
+
 	logs     []*Log // open ones, in order of opening
 	leaving  []*Log // being deleted: closed, and not durably gone
 	writable []*Log // have bytes to write and may write them now
@@ -171,6 +173,7 @@ func (s *shard) beginRun() {
 		unrebuildable: make(map[LogID]error),
 		arrivals:      make(map[LogID]*moving),
 	}
+	s.initLists()
 	s.counters.windowUsed.Store(false)
 	s.counters.transferring.Store(false)
 	s.tail.init(s)
@@ -226,6 +229,7 @@ func (s *shard) turn(wait time.Duration) error {
 	}
 	if s.ending {
 		s.closeDisk()
+		s.dropLists()
 	} else if s.swap != nil {
 		s.trySwap()
 	}

@@ -362,6 +362,7 @@ func (s *shard) sendAway(m *moving) error {
 		}
 	}
 	l.tail.drop(l)
+	s.leaveLists(l) // the log may have failed since letGo, which it has to publish
 	waiting := l.waiting.length()
 	s.counters.waiting.Add(-waiting)
 	if !m.to.inbox.send(message{moved: m}) {
@@ -379,8 +380,8 @@ func (s *shard) letGo(l *Log) {
 	s.checkpointer.put(entry)
 	s.checkpointer.dirty = true
 	s.traces.sequence = s.journal.sequence
-	delete(s.names, l.id)
-	s.logs = without(s.logs, l)
+	s.detach(l)
+	s.leaveLists(l)
 	if i := slices.Index(s.journal.trim.logs, l); i >= 0 {
 		s.journal.trim.logs[i] = nil
 	}
@@ -388,12 +389,8 @@ func (s *shard) letGo(l *Log) {
 		l.starving = false
 		s.starved = without(s.starved, l)
 	}
-	for _, t := range []*timer{&l.lazy.timer, &l.side.retry, &l.space.retry} {
-		s.timers.clear(t)
-	}
 	s.reads.shut(l)
 	l.invalidateCold()
-	s.counters.logs.Add(-1)
 	s.counters.corruptRanges.Add(-l.corruptRangesCounted)
 	l.scrubbed = 0
 	l.trimmed.queued = false
@@ -470,10 +467,8 @@ func (s *shard) adopt(m *moving) {
 	l.shard, l.writes.epochs = s, epochVersion{}
 	l.leaving = false
 	l.holder.Store(int32(s.number))
-	s.names[l.id] = l
-	s.logs = append(s.logs, l)
+	s.attach(l)
 	s.indexes.addLog(l)
-	s.counters.logs.Add(1)
 	s.counters.corruptRanges.Add(l.corruptRangesCounted)
 	s.counters.waiting.Add(l.waiting.length())
 	if len(m.block) > 0 {

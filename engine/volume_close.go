@@ -259,6 +259,7 @@ func (s *shard) dropRun(cause error) {
 	}
 	s.journal.end()
 	s.publishStates()
+	s.dropLists()
 	for _, t := range slices.Clone(s.timers.heap) {
 		if _, isRead := t.target.(*readState); !isRead && t != &s.joins.timer { // reads without parts here outlast the logs
 			s.timers.clear(t)

@@ -266,10 +266,21 @@ func (l *life) progress(busy bool) error {
 	return nil
 }
 
+// turn does one turn of the engine, and checks the invariants of the logs' lifecycle.
+func (l *life) turn() error {
+	if err := l.stepper.Turn(); err != nil {
+		return err
+	}
+	if err := l.stepper.CheckLogs(); err != nil {
+		return l.x.fail(err)
+	}
+	return nil
+}
+
 // until drives the engine until condition holds.
 func (l *life) until(condition func() bool) error {
 	for turns := 0; !condition(); turns++ {
-		if err := l.stepper.Turn(); err != nil {
+		if err := l.turn(); err != nil {
 			return err
 		}
 		if turns > turnsMax {
@@ -293,14 +304,14 @@ func (l *life) settle() error {
 		return err
 	}
 	for turns := 0; !l.stepper.Idle(); turns++ {
-		if err := l.stepper.Turn(); err != nil {
+		if err := l.turn(); err != nil {
 			return err
 		}
 		if turns > turnsMax {
 			return l.x.fail(errors.New("no progress: the engine never comes to rest"))
 		}
 	}
-	if err := l.stepper.Turn(); err != nil {
+	if err := l.turn(); err != nil {
 		return err
 	}
 	return l.holdAtRest()
@@ -309,7 +320,7 @@ func (l *life) settle() error {
 // turns does n turns, whatever they do.
 func (l *life) turns(n int) error {
 	for range n {
-		if err := l.stepper.Turn(); err != nil {
+		if err := l.turn(); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,275 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// A log's lifecycle has three parts: the lists of its shard that it is in, the holds that count the work in flight on
+// it, and its state. All three belong to the shard that has the log.
+//
+// Invariants:
+//
+//   - A shard queues logs only in a logList. A log is in each list at most once, and knows which lists it is in.
+//   - A log that has left its shard, by a move, a deletion, a failed open or the end of the shard, is in none of that
+//     shard's lists. Whoever takes a log from a list may therefore use it until the next wait.
+//   - Work that uses a log across a wait counts a hold on it. A job that keeps a *Log without a hold must ask
+//     shard.holds after each wait and before it reads any field, because the log may belong to another thread by then.
+//   - Whether work is in flight follows from the lists and the holds alone (Log.busy). The tables listRules and
+//     holdRules say which operations wait for each.
+//   - The state changes only by Log.transition, according to the table transitions.
+//
+// A new mechanism adds a row to listRules or holdRules. Moves, truncations and deletions then take it into account.
+// Stepper.CheckLogs verifies the invariants, and the crash tests call it after every loop iteration.
+
+// operations is a set of the operations that wait for a log's work in flight.
+type operations uint8
+
+const (
+	// forMove is a move to another shard or disk. Another thread continues with the log, so nothing may be under way.
+	forMove operations = 1 << iota
+	// forTruncation is a truncation, a reset or the replay after a repair. It waits for what would change the files
+	// or the offsets afterwards. It does not wait for readers, which it overtakes (view.go).
+	forTruncation
+	// forClose is a deletion or a shutdown. It waits only for what uses the log's files and memory, because the log
+	// may be poisoned, and then its queued work never ends.
+	forClose
+)
+
+// listID names one of a shard's lists. The lists of the append path come first, so that they share a cache line.
+type listID uint8
+
+const (
+	noList listID = iota
+	listLoading
+	listCount
+)
+
+// listRule describes a list.
+type listRule struct {
+	name string
+	// awaited is the operations that wait until the log is out of the list. A list that none waits for is only a
+	// reminder: the log leaves it as soon as it is detached from the shard.
+	awaited operations
+}
+
+var listRules = [listCount]listRule{
+	listLoading: {name: "loading"},
+}
+
+// initLists registers the shard's lists.
+func (s *shard) initLists() {
+	s.lists = [listCount]*logList{
+		listLoading: &s.loads.logs,
+	}
+	for id := noList + 1; id < listCount; id++ {
+		s.lists[id].id = id
+	}
+}
+
+// logList is a shard's list of logs, in order of arrival. Adding and removing take amortized constant time, and only
+// growth allocates. A removal leaves a gap, so the list may change during an iteration, also across a wait.
+type logList struct {
+	slots     []*Log // nil where a log was removed
+	head      int    // index of the first log
+	count     int
+	iterating int // calls of all that have not returned; logs keep their slots meanwhile
+	id        listID
+}
+
+// in reports whether the log is in a list of its shard.
+func (l *Log) in(id listID) bool { return l.slots[id] != 0 }
+
+// push adds l at the end, unless it is in the list already.
+func (q *logList) push(l *Log) {
+	if !l.in(q.id) {
+		q.add(l)
+	}
+}
+
+func (q *logList) add(l *Log) {
+	if q.id == noList {
+		panic("engine: a list of logs is missing from initLists")
+	}
+	if len(q.slots) == cap(q.slots) && q.count <= len(q.slots)/2 {
+		q.closeGaps()
+	}
+	q.slots = append(q.slots, l)
+	q.count++
+	l.slots[q.id] = int32(len(q.slots))
+}
+
+// remove takes l out of the list, if it is there. REQUIRES: l belongs to the list's shard.
+func (q *logList) remove(l *Log) {
+	if !l.in(q.id) {
+		return
+	}
+	q.slots[l.slots[q.id]-1] = nil
+	l.slots[q.id] = 0
+	q.count--
+	for q.head < len(q.slots) && q.slots[q.head] == nil {
+		q.head++
+	}
+	if q.sparse() {
+		q.closeGaps()
+	}
+}
+
+// sparse reports whether the list is empty, or an iteration would meet more gaps than logs.
+func (q *logList) sparse() bool { return q.count == 0 || len(q.slots)-q.head > 2*q.count }
+
+// closeGaps moves the logs to the first slots, unless an iteration is under way.
+func (q *logList) closeGaps() {
+	if q.iterating > 0 {
+		return
+	}
+	kept := q.slots[:0]
+	for i := q.head; i < len(q.slots); i++ {
+		if l := q.slots[i]; l != nil {
+			q.slots[i] = nil
+			kept = append(kept, l)
+			l.slots[q.id] = int32(len(kept))
+		}
+	}
+	q.slots, q.head = kept, 0
+}
+
+// front returns the first log, or nil.
+func (q *logList) front() *Log {
+	if q.count == 0 {
+		return nil
+	}
+	return q.slots[q.head]
+}
+
+// pop removes and returns the first log. REQUIRES: the list is not empty.
+func (q *logList) pop() *Log {
+	l := q.slots[q.head]
+	q.remove(l)
+	return l
+}
+
+func (q *logList) clear() {
+	for q.count > 0 {
+		q.pop()
+	}
+}
+
+// all yields the logs that are in the list at the start and have not been removed when their turn comes.
+func (q *logList) all(yield func(*Log) bool) {
+	q.iterating++
+	for i, end := q.head, len(q.slots); i < end; i++ {
+		if l := q.slots[i]; l != nil && !yield(l) {
+			break
+		}
+	}
+	q.iterating--
+	if q.sparse() {
+		q.closeGaps()
+	}
+}
+
+// contains reports whether match is true for a log in the list. It must not change the list.
+func (q *logList) contains(match func(*Log) bool) bool {
+	return slices.ContainsFunc(q.slots[q.head:], func(l *Log) bool { return l != nil && match(l) })
+}
+
+// snapshot returns the logs. Unlike the list, it keeps those that leave the shard.
+func (q *logList) snapshot() []*Log {
+	return slices.AppendSeq(make([]*Log, 0, q.count), q.all)
+}
+
+//HOLDS
+
+// attach makes l one of the shard's open logs.
+func (s *shard) attach(l *Log) {
+	s.names[l.id] = l
+	s.logs = append(s.logs, l)
+	s.counters.logs.Add(1)
+}
+
+// detach is the opposite of attach. The log stays in the lists that stand for work in flight, until leaveLists.
+func (s *shard) detach(l *Log) {
+	delete(s.names, l.id)
+	s.logs = without(s.logs, l)
+	s.counters.logs.Add(-1)
+	for id := noList + 1; id < listCount; id++ {
+		if listRules[id].awaited == 0 {
+			s.lists[id].remove(l)
+		}
+	}
+}
+
+// leaveLists takes a log out of all lists and timers of the shard. What the log had left to publish is published first.
+func (s *shard) leaveLists(l *Log) {
+	//LEAVE
+	for _, list := range s.lists[noList+1:] {
+		list.remove(l)
+	}
+	s.clearTimers(l)
+}
+
+func (s *shard) clearTimers(l *Log) {
+	s.timers.clear(&l.lazy.timer)
+	s.timers.clear(&l.side.retry)
+	s.timers.clear(&l.space.retry)
+}
+
+// retire ends the lifecycle of a closed log.
+func (s *shard) retire(l *Log) {
+	s.leaveLists(l)
+	l.releaseStored(l.next.offset)
+}
+
+// dropLists empties all lists of a shard that has ended or lost its disk. Nothing is published any more.
+func (s *shard) dropLists() {
+	for _, list := range s.lists[noList+1:] {
+		for list.count > 0 {
+			list.pop()
+		}
+	}
+}
+
+//STATE
+
+// CheckLogs returns an error if a shard breaks an invariant of the logs' lifecycle. Tests call it between turns.
+func (s *Stepper) CheckLogs() error {
+	for _, shard := range s.shards {
+		for _, list := range shard.lists[noList+1:] {
+			if err := shard.checkList(list); err != nil {
+				return fmt.Errorf("engine: shard %d, list %q: %w", shard.number, listRules[list.id].name, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *shard) checkList(q *logList) error {
+	count := 0
+	for i, l := range q.slots {
+		if l == nil {
+			continue
+		}
+		count++
+		if l.shard != s || int(l.slots[q.id]) != i+1 {
+			return fmt.Errorf("%s has left the shard or the list", l.label)
+		}
+		if err := s.checkMember(q, l); err != nil {
+			return fmt.Errorf("%s: %w", l.label, err)
+		}
+	}
+	if count != q.count {
+		return fmt.Errorf("it has %d logs and counts %d", count, q.count)
+	}
+	return nil
+}
+
+func (s *shard) checkMember(q *logList, l *Log) error {
+	isReminder := listRules[q.id].awaited == 0
+	if isReminder && !s.holds(l) && !l.opening() {
+		return errors.New("the log is not open on this shard")
+	}
+	//CHECKS
+	return nil
+}
