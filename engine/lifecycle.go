@@ -43,6 +43,7 @@ type listID uint8
 const (
 	noList listID = iota
 	listLoading
+	listDeleting
 	listCount
 )
 
@@ -55,13 +56,15 @@ type listRule struct {
 }
 
 var listRules = [listCount]listRule{
-	listLoading: {name: "loading"},
+	listLoading:  {name: "loading"},
+	listDeleting: {name: "deleting"},
 }
 
 // initLists registers the shard's lists.
 func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
-		listLoading: &s.loads.logs,
+		listLoading:  &s.loads.logs,
+		listDeleting: &s.deleting,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id

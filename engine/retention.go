@@ -405,14 +405,12 @@ func (l *Log) advanceStart(j *job, offset int64) error {
 func (s *shard) deleteLog(j *job, l *Log) error {
 	s.opening[l.id] = true
 	defer delete(s.opening, l.id)
-	// Until its name is gone, durably, a crash brings it back: with all that it had.
-	s.leaving = append(s.leaving, l)
-	defer func() { s.leaving = without(s.leaving, l) }()
 	if l.quarantine == nil {
 		entry, _ := l.checkpointEntry()
 		s.checkpointer.put(entry)
 	}
 	s.closeLog(l)
+	s.deleting.push(l) // until the removal of its name is durable, a crash brings it back with all that it had
 	defer s.retire(l)
 	if err := l.closeFiles(j); err != nil {
 		return err

@@ -96,12 +96,12 @@ type shardRun struct {
 
 	lists [listCount]*logList // all lists of logs, here and in the mechanisms below
 
-	logs     []*Log // open ones, in order of opening
-	leaving  []*Log // being deleted: closed, and not durably gone
-	writable []*Log // have bytes to write and may write them now
-	changed  []*Log // have frontiers to report at the end of the turn
-	restated []*Log // have a LogState to publish
-	starved  []*Log // wait for memory, first come first served
+	logs     []*Log  // open ones, in order of opening
+	deleting logList // being deleted: closed, and not durably gone
+	writable []*Log  // have bytes to write and may write them now
+	changed  []*Log  // have frontiers to report at the end of the turn
+	restated []*Log  // have a LogState to publish
+	starved  []*Log  // wait for memory, first come first served
 	// unanswered is how many bytes of appends are in the tail and have no answer yet, of all logs.
 	unanswered int64
 	names      map[LogID]*Log

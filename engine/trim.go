@@ -165,7 +165,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 // frame when none does.
 func (q *commitJournal) oldest() uint64 {
 	oldest := q.sequence
-	for _, logs := range [...][]*Log{q.shard.logs, q.shard.leaving} {
+	for _, logs := range [...][]*Log{q.shard.logs, q.shard.deleting.snapshot()} {
 		for _, l := range logs {
 			if l.entries.count > 0 {
 				oldest = min(oldest, l.entries.front().sequence)

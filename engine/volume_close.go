@@ -242,7 +242,7 @@ func (s *shard) dropRun(cause error) {
 	s.abandonJobs()
 	s.abandonArrivals()
 	s.volume.noteEnds(s.logs)
-	logs := slices.Concat(s.logs, s.leaving)
+	logs := slices.Concat(s.logs, s.deleting.snapshot())
 	for _, l := range logs {
 		l.shut(cause)
 		if open, _ := s.engine.registry.get(l.id); open == l {
