@@ -129,7 +129,7 @@ func TestManyLogsAreSavedEarly(t *testing.T) {
 	if unsaved := slices.DeleteFunc(logs, func(l *Log) bool { return len(l.side.snapshots) > 0 }); len(unsaved) != 16 {
 		t.Errorf("%d logs are not saved, want 16", len(unsaved))
 	}
-	r.log = r.step.shards[0].logs[0]
+	r.log = r.step.shards[0].logs.front()
 	r.fill(1, 10)
 	r.log.side.bytes = sideBytes - 1
 	if r.pass(2 * defaultCheckpointInterval); len(r.log.side.snapshots) != 1 {

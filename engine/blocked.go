@@ -66,7 +66,7 @@ func (e *Engine) shedBlocked(disks DiskSet) {
 // Only the replicas learn of it here. The shard handles the message when it runs again.
 func (s *shard) failAccepted() (found bool) {
 	offline := s.volume.life.Load().err()
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		switch {
 		case l.usable() != nil:
 			continue
@@ -98,7 +98,7 @@ func (l *Log) missedLeaderChange() bool {
 // shedAppends leaves all other messages for the shard.
 func (s *shard) shedAppends() {
 	s.device.blocked = true
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		l.retryWaiting()
 	}
 	s.taken = append(s.taken, s.inbox.take(nil)...)

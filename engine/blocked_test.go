@@ -140,7 +140,9 @@ func TestBlockedShardIgnoresRolesThatEndNoLeadership(t *testing.T) {
 		"already taken":   {replication: logReplication{role: isolated, wanted: isolated}},
 		"closed":          {replication: logReplication{wanted: follower, pending: true}, closed: ErrClosed},
 	} {
-		s := &shard{volume: new(volume), shardRun: shardRun{logs: []*Log{l}}}
+		s := &shard{volume: new(volume)}
+		s.initLists()
+		s.logs.push(l)
 		s.volume.life.Store(newVolumeLife(0))
 		if l.shard, l.replica = s, new(aloneReplica); s.failAccepted() {
 			t.Errorf("%s: appends would be rejected", name)

@@ -55,7 +55,7 @@ func (l *Log) stepMax() int64 {
 // countReserved publishes the shard's part of the budget.
 func (s *shard) countReserved() {
 	var reserved, writers int64
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.space.writer = l.lastAppended().witnessed && !l.isIdle(); l.space.writer {
 			writers++
 		}
@@ -119,7 +119,7 @@ func (s *shard) mayShrink(l *Log) bool {
 
 // excessFiles returns the files that hold more than b allows.
 func (s *shard) excessFiles(b plan.Budget) (files []*segmentFile) {
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		for f := range l.reservingFiles {
 			if f.excessBytes(b) > 0 && s.mayShrink(l) {
 				files = append(files, f)

@@ -73,7 +73,7 @@ func TestJobThatAwaitsAFailingCheckpointDoesNotSpin(t *testing.T) {
 	s := emptyCheckpointedScene(t, LogConfig{}, 1<<20).add(1000, 2, 4, 6)
 	s.failCheckpoints(syscall.EMFILE)
 	shard := s.step.shards[0]
-	l, ended := shard.logs[0], false
+	l, ended := shard.logs.front(), false
 	shard.start("wait", func(j *job) { ended = l.waitFlushed(j, l.next.offset) == nil })
 	for turns := 0; !s.step.Idle(); turns++ {
 		if err := s.step.Turn(); err != nil || turns > 1000 {

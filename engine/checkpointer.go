@@ -99,11 +99,11 @@ func (checkpointTick) expire(s *shard) {
 func (retentionTick) expire(s *shard) {
 	k := &s.checkpointer
 	s.timers.set(&k.retention, s.now+max(s.options.RetentionInterval/2, 1), k.retainer)
-	skip := k.halfway && len(s.logs) <= retentionBurst // see retentionQueue
+	skip := k.halfway && s.logs.count <= retentionBurst // see retentionQueue
 	if k.halfway = !k.halfway; skip {
 		return
 	}
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.retentionDue() && k.due.admit(l) {
 			l.startRetention()
 		}
@@ -203,7 +203,7 @@ func (k *checkpointer) requestCheckpoint(j *job) error {
 // disk fails. A shortage ends by itself, so they wait on.
 func (s *shard) failLimited(cause error) {
 	if isShortage(cause) {
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			if !l.writes.limited {
 				continue
 			}
@@ -215,7 +215,7 @@ func (s *shard) failLimited(cause error) {
 		return
 	}
 	s.failDisk(fmt.Errorf("cannot write the recovery checkpoint: %w", cause))
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.writes.limited {
 			l.fail(fmt.Errorf("engine: the next write waits for a checkpoint: %w", cause))
 		}
@@ -252,7 +252,7 @@ func (k *checkpointer) replace(j *job) error {
 		Journaling: q.enabled() && !q.closed,
 	}
 	var limits []raised
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.quarantine != nil {
 			continue // its entry of the last run is the evidence: kept below
 		}

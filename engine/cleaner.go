@@ -84,7 +84,7 @@ func (c *cleaner) expire(s *shard) {
 	if s.closing || s.err != nil {
 		return
 	}
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.config.Compact {
 			c.arm()
 			break
@@ -101,7 +101,7 @@ func (c *cleaner) next() {
 	var decided compact.Decision
 	var gauges cleanGauges
 	var backlogged []*Log
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if !l.config.Compact {
 			l.cleaning.backlogged = false
 			continue

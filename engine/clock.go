@@ -22,7 +22,7 @@ func (s *shard) readClocks() {
 		return
 	}
 	nowMillis, mayExpire := s.options.Clock()
-	if s.expiryPaused && mayExpire && len(s.logs) > 0 && !s.closing {
+	if s.expiryPaused && mayExpire && s.logs.count > 0 && !s.closing {
 		s.checkpointer.halfway = false
 		s.timers.set(&s.checkpointer.retention, s.now, s.checkpointer.retainer) // corrects provisional stamps, and deletes what is overdue
 	}

@@ -23,7 +23,7 @@ func (s *shard) close(j *job) error {
 			first = err
 		}
 	}
-	logs := append([]*Log(nil), s.logs...)
+	logs := s.logs.snapshot()
 	s.engine.registry.setClosing(logs)
 	healthy := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return l.usable() != nil })
 	for _, l := range logs {

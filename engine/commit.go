@@ -393,7 +393,7 @@ func (r *round) outcome(s *shard) error {
 // have no journal entries.
 func (s *shard) syncEverything(j *job) error {
 	return s.runBackRound(j, func(r *round) bool {
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			if !l.path.Direct() || l.entries.count > 0 || s.closing {
 				r.capture(l)
 			}

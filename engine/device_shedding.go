@@ -51,7 +51,7 @@ func (b *backlogShedding) tick(s *shard, backlog time.Duration) {
 	if b.active && !wasActive {
 		s.logger.Warn("the disk is overloaded: rejecting the appends that would wait for it, so that they do not delay the other disks",
 			"shard", s.number, "directory", s.options.Directory, "age", backlog)
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			l.retryWaiting()
 		}
 	}

@@ -22,7 +22,7 @@ func (e *epochSaver) start(s *shard) {
 	if len(e.queue) > 0 {
 		return
 	}
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.hasUnsavedEpochs() {
 			e.queue = append(e.queue, l.id)
 		}

@@ -40,14 +40,14 @@ const (
 // fileCheck is a shard's state for these checks.
 type fileCheck struct {
 	timer    timer
-	queue    []*Log // take appends and are due
-	draining bool   // the queue's job runs
-	rotating bool   // the rotation's job runs
-	cursor   int    // index in shard.logs of the rotation's next log
-	budget   int    // files that the rotation may still check in this interval
-	ownDue   bool   // the shard's own files are to be checked
-	halted   bool   // the journal is gone, so all appends wait
-	remote   bool   // disk.Info.Remote
+	queue    []*Log  // take appends and are due
+	draining bool    // the queue's job runs
+	rotating bool    // the rotation's job runs
+	rotation logList // the rotation has not reached them yet
+	budget   int     // files that the rotation may still check in this interval
+	ownDue   bool    // the shard's own files are to be checked
+	halted   bool    // the journal is gone, so all appends wait
+	remote   bool    // disk.Info.Remote
 
 	spentUntil             time.Duration // appends look up no files before then
 	journalName, stageName string
@@ -72,8 +72,10 @@ func (c *fileCheck) begin(s *shard) {
 func (c *fileCheck) expire(s *shard) {
 	c.begin(s)
 	c.ownDue, c.budget = true, max(rotationFiles/int(s.share.engine), 1)
-	if c.cursor >= len(s.logs) {
-		c.cursor = 0
+	if c.rotation.count == 0 {
+		for l := range s.logs.all {
+			c.rotation.push(l)
+		}
 	}
 	c.drain(s)
 	c.rotate(s)
@@ -161,8 +163,8 @@ func (c *fileCheck) rotate(s *shard) {
 
 // takeNext returns the rotation's logs for the next Stat.
 func (c *fileCheck) takeNext(s *shard) (logs []*Log) {
-	for files := 0; c.budget > 0 && c.cursor < len(s.logs) && files < statFiles; c.cursor++ {
-		if l := s.logs[c.cursor]; l.usable() == nil {
+	for files := 0; c.budget > 0 && c.rotation.count > 0 && files < statFiles; {
+		if l := c.rotation.pop(); l.usable() == nil {
 			logs = append(logs, l)
 			files += len(l.segments) + 1
 			c.budget -= len(l.segments) + 1

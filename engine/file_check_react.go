@@ -117,8 +117,8 @@ func (s *shard) closeJournal(j *job) error {
 	if err := s.journal.trimAll(j); err != nil {
 		return err
 	}
-	for _, l := range slices.Clone(s.logs) { // a relaxed log may have batches that are only staged
-		if !s.holds(l) || l.usable() != nil {
+	for l := range s.logs.all { // a relaxed log may have batches that are only staged
+		if l.usable() != nil {
 			continue
 		}
 		l.jobs++

@@ -298,8 +298,8 @@ func TestRotationIsBoundedAndReachesEveryLog(t *testing.T) {
 			t.Fatalf("%d logs exceed the budget", len(more))
 		}
 	}
-	if !slices.Equal(taken, s.logs) {
-		t.Errorf("the rotation has taken %d of %d logs", len(taken), len(s.logs))
+	if !slices.Equal(taken, s.logs.snapshot()) {
+		t.Errorf("the rotation has taken %d of %d logs", len(taken), s.logs.count)
 	}
 }
 

@@ -10,7 +10,7 @@ func (e *Engine) Hasten(ctx context.Context) error {
 		reads := &s.reads
 		reads.hasty = true
 		s.joins.stop()
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			reads.shut(l)
 		}
 		return nil

@@ -118,11 +118,8 @@ func (c *indexCache) needsThinning(s *shard) bool {
 func (c *indexCache) thinUnsealed(j *job) (freed bool) {
 	s := j.shard
 	var spacing, visited int64
-	spacing, c.thinnedBytes = spacingFor(s.logs, s.indexBytesMax()*3/8)
-	for _, l := range slices.Clone(s.logs) {
-		if s.names[l.id] != l {
-			continue // it has left the shard during a pause
-		}
+	spacing, c.thinnedBytes = spacingFor(s.logs.snapshot(), s.indexBytesMax()*3/8)
+	for l := range s.logs.all {
 		for _, f := range l.unsealed() {
 			visited += f.indexBytes
 			freed = c.thin(f, spacing, newestEntries) || freed

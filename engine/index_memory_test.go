@@ -44,7 +44,7 @@ func (r *rig) fillInGroups(groups, size int) (all []record.Batch) {
 func (r *rig) expectIndexBytes(limit int64) {
 	r.Helper()
 	var held int64
-	for _, l := range r.step.shards[0].logs {
+	for l := range r.step.shards[0].logs.all {
 		for _, f := range l.segments {
 			if f.index != nil {
 				held += f.index.MemoryBytes()

@@ -211,7 +211,7 @@ func (q *commitJournal) beginFrame(light bool) bool {
 	f.buffer, f.sequence, f.flushBy = b, q.sequence, s.now+plan.RelaxedFlushAge
 	q.building = f
 	q.builder.Begin(b.bytes[b.used:])
-	q.pace.pieceBytes = plan.BackBytes(q.size, len(s.logs))
+	q.pace.pieceBytes = plan.BackBytes(q.size, s.logs.count)
 	return true
 }
 

@@ -42,8 +42,10 @@ type listID uint8
 
 const (
 	noList listID = iota
+	listOpen
 	listLoading
 	listDeleting
+	listRotation
 	listCount
 )
 
@@ -56,15 +58,19 @@ type listRule struct {
 }
 
 var listRules = [listCount]listRule{
+	listOpen:     {name: "open"},
 	listLoading:  {name: "loading"},
 	listDeleting: {name: "deleting"},
+	listRotation: {name: "rotation of file checks"},
 }
 
 // initLists registers the shard's lists.
 func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
+		listOpen:     &s.logs,
 		listLoading:  &s.loads.logs,
 		listDeleting: &s.deleting,
+		listRotation: &s.fileCheck.rotation,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id
@@ -188,14 +194,14 @@ func (q *logList) snapshot() []*Log {
 // attach makes l one of the shard's open logs.
 func (s *shard) attach(l *Log) {
 	s.names[l.id] = l
-	s.logs = append(s.logs, l)
+	s.logs.push(l)
+	s.fileCheck.rotation.push(l)
 	s.counters.logs.Add(1)
 }
 
 // detach is the opposite of attach. The log stays in the lists that stand for work in flight, until leaveLists.
 func (s *shard) detach(l *Log) {
 	delete(s.names, l.id)
-	s.logs = without(s.logs, l)
 	s.counters.logs.Add(-1)
 	for id := noList + 1; id < listCount; id++ {
 		if listRules[id].awaited == 0 {

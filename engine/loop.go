@@ -142,7 +142,7 @@ func (s *shard) abort() {
 
 // releaseWrites frees the memory of the writes that an ended shard has left. REQUIRES: the disk no longer uses it.
 func (s *shard) releaseWrites() {
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		for w := l.writes.first; w != nil; w = w.next {
 			s.commit.releaseMemory(w)
 		}

@@ -11,7 +11,7 @@ const aheadMax = 16
 // passes, the loads of a pass do not depend on each other, and the processor has them under
 // way together.
 func (s *shard) lookAhead(messages []message) {
-	if len(s.logs) < aheadLogsMin || len(s.arrivals) > 0 {
+	if s.logs.count < aheadLogsMin || len(s.arrivals) > 0 {
 		return
 	}
 	var logs [aheadMax]*Log

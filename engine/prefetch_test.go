@@ -11,8 +11,8 @@ func TestLookAheadReadsWhatTheShardOwns(t *testing.T) {
 	r.open()
 	defer r.close()
 	s := r.step.shards[0]
-	few := s.logs
-	defer func() { s.logs = few }()
+	few := s.logs.count
+	defer func() { s.logs.count = few }()
 	group := func(l *Log, shard int32) message {
 		return message{group: &AppendGroup{Appends: []Append{{Log: l, shard: shard}}}}
 	}
@@ -22,7 +22,7 @@ func TestLookAheadReadsWhatTheShardOwns(t *testing.T) {
 	if s.ahead != 0 {
 		t.Error("few logs are in the caches anyway, and were read")
 	}
-	s.logs = make([]*Log, aheadLogsMin)
+	s.logs.count = aheadLogsMin
 	allocations := testing.AllocsPerRun(100, func() { s.lookAhead(messages) })
 	if s.ahead == 0 {
 		t.Error("nothing was read")

@@ -348,7 +348,7 @@ func TestJoinedReadEndsWithItsLead(t *testing.T) {
 	r, logs := instantRig(t, 3, 2)
 	read, done := r.parkAtEnd(logs, BoundCommitted, time.Hour)
 	lead := read.state.lead
-	if err := r.step.Move(t.Context(), lead.logs[0].id, 2); err != nil {
+	if err := r.step.Move(t.Context(), lead.logs.front().id, 2); err != nil {
 		t.Fatal(err)
 	}
 	if lead.end(); *done != 1 {

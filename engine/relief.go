@@ -107,7 +107,7 @@ func (r *relief) expire(s *shard) {
 		s.checkpointer.wakeRemovals(s)
 		s.releaseSpares()
 		s.sweepReserved()
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			l.startRetention()
 		}
 	}
@@ -128,7 +128,7 @@ func (s *shard) retryForSpace() {
 	}
 	s.reserve.keep()
 	s.retryFull()
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.side.unnamed != nil && l.usable() == nil {
 			l.nameSegments()
 		}
@@ -142,13 +142,13 @@ func (s *shard) releaseSpares() {
 		return
 	}
 	free := s.space.free
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		for _, f := range l.spares {
 			free += f.prepared
 		}
 	}
 	enough := !s.space.known || free-plan.PrepareStepMin >= s.space.min
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.truncation.active || l.space.preparing || l.space.resizing.held {
 			continue
 		}

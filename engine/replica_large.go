@@ -85,7 +85,7 @@ type replicaSweep struct{ resume timer }
 
 func (w *replicaSweep) expire(s *shard) {
 	freed := 0
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		freed += l.sweep()
 		if freed >= sweepEntries {
 			s.timers.set(&w.resume, s.now+sweepPause, w)

@@ -51,8 +51,8 @@ func (s *shard) noteRestored(bytes int) {
 		return
 	}
 	s.loads.restoredBytes = 0
-	for _, logs := range [][]*Log{s.logs, s.loads.logs.snapshot()} {
-		for _, l := range logs {
+	for _, logs := range [...]*logList{&s.logs, &s.loads.logs} {
+		for l := range logs.all {
 			for l.sweep() > 0 {
 			}
 		}

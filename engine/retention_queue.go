@@ -31,7 +31,7 @@ type retentionQueue struct {
 // admit reports whether l may roll or delete now. Otherwise its retention is started when its turn comes.
 func (q *retentionQueue) admit(l *Log) bool {
 	s := l.shard
-	if len(s.logs) <= retentionBurst || q.logs.count == 0 && q.take(s) {
+	if s.logs.count <= retentionBurst || q.logs.count == 0 && q.take(s) {
 		return true
 	}
 	if l.retaining { // it is having its turn
@@ -59,7 +59,7 @@ func (q *retentionQueue) take(s *shard) bool {
 }
 
 func (q *retentionQueue) pause(s *shard) time.Duration {
-	return max(min(retentionPause, s.options.RetentionInterval/2/time.Duration(len(s.logs)+1)), time.Microsecond)
+	return max(min(retentionPause, s.options.RetentionInterval/2/time.Duration(s.logs.count+1)), time.Microsecond)
 }
 
 func (q *retentionQueue) expire(s *shard) {

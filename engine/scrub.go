@@ -64,7 +64,7 @@ func (x *scrubber) expire(s *shard) {
 	x.running = true
 	x.pass++
 	x.began, x.due = s.now, s.now
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if x.plan.Rests(l.memory.scrubbedMillis, s.nowMillis) {
 			l.scrubbed = x.pass
 		}
@@ -83,7 +83,7 @@ func (x *scrubber) expire(s *shard) {
 
 // bytes is how much this pass has to read.
 func (x *scrubber) bytes() (bytes int64) {
-	for _, l := range x.shard.logs {
+	for l := range x.shard.logs.all {
 		if l.scrubbed != x.pass {
 			bytes += l.sealedBytes()
 		}
@@ -105,7 +105,7 @@ func (l *Log) sealedBytes() (bytes int64) {
 func (x *scrubber) ended() {
 	s, g := x.shard, &x.shard.counters.scrub
 	age := s.now - x.began
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if at := l.memory.scrubbedMillis; at > 0 && at <= s.nowMillis && l.sealedBytes() > 0 {
 			age = max(age, time.Duration(s.nowMillis-at)*time.Millisecond)
 		}
@@ -143,7 +143,7 @@ func (x *scrubber) run(j *job) error {
 
 // remaining returns the logs that this pass has not checked, least recently checked first. Logs come and go meanwhile.
 func (x *scrubber) remaining() []*Log {
-	logs := slices.DeleteFunc(slices.Clone(x.shard.logs), func(l *Log) bool { return l.scrubbed == x.pass })
+	logs := slices.DeleteFunc(x.shard.logs.snapshot(), func(l *Log) bool { return l.scrubbed == x.pass })
 	slices.SortStableFunc(logs, func(a, b *Log) int { return cmp.Compare(a.memory.scrubbedMillis, b.memory.scrubbedMillis) })
 	return logs
 }

@@ -96,7 +96,7 @@ type shardRun struct {
 
 	lists [listCount]*logList // all lists of logs, here and in the mechanisms below
 
-	logs     []*Log  // open ones, in order of opening
+	logs     logList // open ones, in order of opening
 	deleting logList // being deleted: closed, and not durably gone
 	writable []*Log  // have bytes to write and may write them now
 	changed  []*Log  // have frontiers to report at the end of the turn
@@ -504,7 +504,7 @@ func (s *shard) failLogs(cause error) {
 		s.err = fmt.Errorf("shard %d: %w", s.number, cause)
 		s.counters.shardPoisoned.Store(1)
 	}
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		l.fail(cause)
 	}
 	for _, w := range s.commit.syncs {
@@ -535,7 +535,7 @@ func (s *shard) end() {
 	s.taken, s.takenAt = nil, 0
 	s.abandonJobs()
 	s.abandonArrivals()
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		l.shut(ErrClosed)
 	}
 	s.joins.stop()

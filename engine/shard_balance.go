@@ -123,7 +123,7 @@ func (b *balancer) list(ctx context.Context, s *shard) ([]*Log, []int64) {
 	var logs []*Log
 	var work []int64
 	err := b.engine.call(ctx, s, func(*job) error {
-		logs = slices.Clone(s.logs)
+		logs = s.logs.snapshot()
 		for _, l := range logs {
 			work = append(work, l.work.at(s.now))
 		}

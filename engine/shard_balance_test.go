@@ -239,8 +239,8 @@ func TestLogsThatMoveTogetherShareTheirCheckpoints(t *testing.T) {
 	if err := r.step.MoveAll(0, 1); err != nil {
 		t.Fatal(err)
 	}
-	if written := to.counters.checkpoints.Load() - before; len(to.logs) != len(r.open) || written > 6 {
-		t.Errorf("%d logs have moved, with %d checkpoints", len(to.logs), written)
+	if written := to.counters.checkpoints.Load() - before; to.logs.count != len(r.open) || written > 6 {
+		t.Errorf("%d logs have moved, with %d checkpoints", to.logs.count, written)
 	}
 }
 

@@ -16,7 +16,7 @@ type shardShare struct {
 
 // isInUse reports whether the shard has logs, or will get the next ones.
 func (s *shard) isInUse() bool {
-	return s.slot == 0 || s.options.Placement != PlaceByLoad || len(s.logs)+len(s.opening)+len(s.arrivals) > 0
+	return s.slot == 0 || s.options.Placement != PlaceByLoad || s.logs.count+len(s.opening)+len(s.arrivals) > 0
 }
 
 // usesShard reports whether s was in use at its last turn. Any goroutine may call it.

@@ -23,7 +23,7 @@ func (b *sideBacklog) expire(s *shard) {
 	}
 	var sum int64
 	var largest *Log
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		x := &l.side
 		worthSaving := x.bytes >= max(sideBytesSmall, snapshotSpacing*x.snapshotBytes) && s.now >= x.earlyFrom
 		lastCommitted := x.saved.offset <= l.highWatermark // else a truncation could be below both snapshots that are kept

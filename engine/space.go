@@ -78,7 +78,7 @@ func (l *Log) reserve(size int64, roll bool) bool {
 // append an open and a close. After a shortage, that append tries again. REQUIRES: the manifest is durable; see provesCreation.
 func (l *Log) reserveFirstStep(j *job) error {
 	s := l.shard
-	if len(s.logs) < s.files.max || s.spaceRunsOut() || s.reserve.full {
+	if s.logs.count < s.files.max || s.spaceRunsOut() || s.reserve.full {
 		return nil
 	}
 	l.space.step = firstStepBytes / 2

@@ -1,7 +1,5 @@
 package engine
 
-import "slices"
-
 // refusal reports the disk as full while a log's reservations are rejected although the watermark is not reached.
 // A user's quota is invisible to statfs, and the space above the watermark may be too small for the waiting batch.
 type refusal struct {
@@ -17,7 +15,7 @@ func (r *refusal) begin(s *shard) {
 
 // expire ends the report once every rejected log has got its space, or has failed or closed and no longer asks for any.
 func (r *refusal) expire(s *shard) {
-	if slices.ContainsFunc(s.logs, func(l *Log) bool { return l.usable() == nil && isFull(l.space.full) }) {
+	if s.logs.contains(func(l *Log) bool { return l.usable() == nil && isFull(l.space.full) }) {
 		r.begin(s)
 		return
 	}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 )
@@ -93,7 +92,7 @@ func (s *Stepper) GroupWrites() {
 // MoveAll moves the logs of one shard to another together, as a balancer does when the load has become light.
 func (s *Stepper) MoveAll(from, to int) error {
 	source := s.shards[from]
-	_, err := s.moveLogs(context.Background(), slices.Clone(source.logs), source, s.shards[to], noObstacle)
+	_, err := s.moveLogs(context.Background(), source.logs.snapshot(), source, s.shards[to], noObstacle)
 	return err
 }
 
@@ -139,7 +138,7 @@ func (s *Stepper) Doing(see func(what string)) {
 		if q.pace.inFlight > 0 {
 			see("writing back")
 		}
-		for _, l := range shard.logs {
+		for l := range shard.logs.all {
 			if l.path.Direct() {
 				see("going direct")
 				break

@@ -442,7 +442,7 @@ func (t *tailCache) makeDirty(c *chunk) {
 
 // end releases everything when the shard is over.
 func (t *tailCache) end() {
-	for _, l := range t.shard.logs {
+	for l := range t.shard.logs.all {
 		l.tail.drop(l)
 	}
 	t.closeAllocator()

@@ -100,7 +100,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	i := sort.Search(len(q.live), func(i int) bool { return q.live[i].position >= position })
 	below := q.liveFrom + uint64(i)
 	var logs []*Log
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.entries.count > 0 && l.entries.front().sequence < below {
 			logs = append(logs, l)
 			q.pace.demand(l, l.journaled.offset)
@@ -165,8 +165,8 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 // frame when none does.
 func (q *commitJournal) oldest() uint64 {
 	oldest := q.sequence
-	for _, logs := range [...][]*Log{q.shard.logs, q.shard.deleting.snapshot()} {
-		for _, l := range logs {
+	for _, logs := range [...]*logList{&q.shard.logs, &q.shard.deleting} {
+		for l := range logs.all {
 			if l.entries.count > 0 {
 				oldest = min(oldest, l.entries.front().sequence)
 			}
@@ -179,7 +179,7 @@ func (q *commitJournal) oldest() uint64 {
 // rule that is broken for a test.
 func (q *commitJournal) oldestUnwritten() uint64 {
 	oldest := q.sequence
-	for _, l := range q.shard.logs {
+	for l := range q.shard.logs.all {
 		for i := range l.entries.count {
 			if e := l.entries.at(i); e.end > l.completed.offset {
 				oldest = min(oldest, e.sequence)

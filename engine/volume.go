@@ -265,7 +265,7 @@ func (s *shard) handleStall(stalled time.Duration) {
 	}
 	if !s.device.shedding {
 		s.device.shedding = true
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			l.retryWaiting()
 		}
 	}

@@ -93,7 +93,7 @@ func (e *Engine) WriteFailure(ctx context.Context, index int) (cause error) {
 // failedWriters returns the logs that a disk operation has poisoned, with their errors.
 func (s *shard) failedWriters() map[LogID]error {
 	logs := make(map[LogID]error)
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if _, failed := errors.AsType[*disk.OperationError](l.failed); failed && !errors.Is(l.failed, fs.ErrNotExist) && len(s.engine.mover.undecided(l.id)) == 0 {
 			logs[l.id] = l.failed
 		}
@@ -241,8 +241,8 @@ func (s *shard) trySwap() {
 func (s *shard) dropRun(cause error) {
 	s.abandonJobs()
 	s.abandonArrivals()
-	s.volume.noteEnds(s.logs)
-	logs := slices.Concat(s.logs, s.deleting.snapshot())
+	s.volume.noteEnds(s.logs.snapshot())
+	logs := slices.Concat(s.logs.snapshot(), s.deleting.snapshot())
 	for _, l := range logs {
 		l.shut(cause)
 		if open, _ := s.engine.registry.get(l.id); open == l {

@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -122,7 +121,7 @@ func (w *watermark) judge() {
 			s.logger.Info("the disk has room again: accepting produce requests", "directory", s.options.Directory, "free", w.free, "kept", w.min)
 			w.said = false
 		}
-		for _, l := range s.logs {
+		for l := range s.logs.all {
 			if isFull(l.cleaning.failed) {
 				l.cleaning.retryAt = s.now
 			}
@@ -191,12 +190,12 @@ func (w *watermark) give(bytes int64) {
 
 // scarce says that somebody finds no space now.
 func (s *shard) scarce() bool {
-	return s.space.low || s.reserve.full || s.cleaner.starved || slices.ContainsFunc(s.logs, func(l *Log) bool { return l.space.full != nil })
+	return s.space.low || s.reserve.full || s.cleaner.starved || s.logs.contains(func(l *Log) bool { return l.space.full != nil })
 }
 
 // retryFull lets every log look again that found no space.
 func (s *shard) retryFull() {
-	for _, l := range s.logs {
+	for l := range s.logs.all {
 		if l.space.full != nil {
 			l.prepare()
 		}
