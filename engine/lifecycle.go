@@ -42,6 +42,7 @@ type listID uint8
 
 const (
 	noList listID = iota
+	listWritable
 	listOpen
 	listLoading
 	listDeleting
@@ -58,6 +59,7 @@ type listRule struct {
 }
 
 var listRules = [listCount]listRule{
+	listWritable: {name: "writable", awaited: forMove},
 	listOpen:     {name: "open"},
 	listLoading:  {name: "loading"},
 	listDeleting: {name: "deleting"},
@@ -67,6 +69,7 @@ var listRules = [listCount]listRule{
 // initLists registers the shard's lists.
 func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
+		listWritable: &s.writable,
 		listOpen:     &s.logs,
 		listLoading:  &s.loads.logs,
 		listDeleting: &s.deleting,

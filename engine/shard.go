@@ -98,7 +98,7 @@ type shardRun struct {
 
 	logs     logList // open ones, in order of opening
 	deleting logList // being deleted: closed, and not durably gone
-	writable []*Log  // have bytes to write and may write them now
+	writable logList // have bytes to write and may write them now
 	changed  []*Log  // have frontiers to report at the end of the turn
 	restated []*Log  // have a LogState to publish
 	starved  []*Log  // wait for memory, first come first served
@@ -267,7 +267,7 @@ func (s *shard) hurry() error {
 	if s.journal.flushing == flushing && s.commit.front.pending == rounds {
 		return nil
 	}
-	if s.queue.queued()+len(s.writable) == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
+	if s.queue.queued()+s.writable.count == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
 		return nil // the wait that follows hands it over as soon
 	}
 	err := s.waitForDisk(0)
@@ -306,7 +306,7 @@ func (s *shard) settle() {
 		s.report()
 		s.reads.startCold()
 		s.transfers.serve(s)
-		if len(s.readyJobs) == 0 && len(s.changed) == 0 && len(s.writable) == 0 && !s.watch() && !s.transfers.added {
+		if len(s.readyJobs) == 0 && len(s.changed) == 0 && s.writable.count == 0 && !s.watch() && !s.transfers.added {
 			break
 		}
 	}

@@ -73,9 +73,9 @@ type logStage struct {
 func (e *Engine) EnableStaging() { e.staging.Store(true) }
 
 // take stages the new batches of the relaxed logs among logs.
-func (g *stage) take(logs []*Log) {
+func (g *stage) take(logs *logList) {
 	wanted := false
-	for _, l := range logs {
+	for l := range logs.all {
 		known := !l.writes.unrecorded || l.entries.count > 0 // otherwise replay would take a missing directory for a deleted log
 		if l.config.relaxed() && known && !l.queueDelaysFlush() && l.usable() == nil && l.staged.seen.total < l.next.total {
 			wanted = true
@@ -90,12 +90,12 @@ func (g *stage) take(logs []*Log) {
 	if g.file.ready(g.shard) {
 		g.addFrame(logs)
 	}
-	for _, l := range logs {
+	for l := range logs.all {
 		l.staged.seen = l.next
 	}
 }
 
-func (g *stage) addFrame(logs []*Log) {
+func (g *stage) addFrame(logs *logList) {
 	s := g.shard
 	if g.ring.Bytes != g.file.ringBytes && g.frames.count == 0 {
 		g.ring, g.released = plan.Stage{Bytes: g.file.ringBytes}, 0
@@ -120,8 +120,8 @@ func (g *stage) addFrame(logs []*Log) {
 }
 
 // passOverHeavy leaves only the batches of light logs to be staged, and reports whether there are any.
-func passOverHeavy(logs []*Log) (left bool) {
-	for _, l := range logs {
+func passOverHeavy(logs *logList) (left bool) {
+	for l := range logs.all {
 		if !l.light(0) {
 			l.staged.seen = l.next
 		}
@@ -143,11 +143,11 @@ func (g *stage) backlog() int64 {
 }
 
 // build copies what fits of logs into a frame and returns its size, or 0.
-func (g *stage) build(memory []byte, logs []*Log) (bytes int64) {
+func (g *stage) build(memory []byte, logs *logList) (bytes int64) {
 	defer g.file.catchFault(g.shard, debug.SetPanicOnFault(true))
 	clear(memory[:journal.HeaderBytes]) // a kill must not leave an older header in front of these batches
 	g.builder.Begin(memory)
-	for _, l := range logs {
+	for l := range logs.all {
 		from := l.staged.seen
 		if size := l.next.total - from.total; size == 0 || size > int64(g.builder.Room()) {
 			continue

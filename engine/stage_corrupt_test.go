@@ -355,7 +355,7 @@ func TestSpillWithACorruptEntryAfterAGapIsNotDeleted(t *testing.T) {
 func TestStagingErasesAnOlderHeaderBeforeItCopies(t *testing.T) {
 	r, _ := stagingRig(t, relaxedConfig)
 	memory := bytes.Repeat([]byte{0xff}, plan.BlockBytes)
-	(&stage{shard: r.log.shard}).build(memory, nil)
+	(&stage{shard: r.log.shard}).build(memory, new(logList))
 	if !bytes.Equal(memory[:journal.HeaderBytes], make([]byte, journal.HeaderBytes)) {
 		t.Error("a kill now would leave the header in front of newer batches")
 	}

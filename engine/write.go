@@ -3,7 +3,6 @@ package engine
 import (
 	"fmt"
 	"io"
-	"slices"
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
@@ -29,7 +28,6 @@ type logWrites struct {
 	count     int
 	tailBlock bool // a write of the block that is not full is in flight: nothing else starts
 	limited   bool // the next one waits for a checkpoint with a higher limit
-	queued    bool // in shard.writable
 
 	// unrecorded: the log is new and no checkpoint lists it. Writes that bypass the journal wait
 	// for one, so that a lost directory is never mistaken for a log that was not created yet.
@@ -69,25 +67,21 @@ func (w *logWrites) push(end mark) {
 	w.ends.push(end)
 }
 
-// wantWrites queues the log to be looked at for writes at the end of the turn.
-func (l *Log) wantWrites() {
-	if !l.writes.queued {
-		l.writes.queued = true
-		l.shard.writable = append(l.shard.writable, l)
-	}
-}
+// wantWrites queues the log to be checked for writes at the end of the turn.
+func (l *Log) wantWrites() { l.shard.writable.push(l) }
 
 // writeLogs submits what the queued logs may write.
 func (s *shard) writeLogs() {
-	s.stage.take(s.writable)
-	count := len(s.writable) // route may add logs, for the next call
-	for _, l := range s.writable {
-		l.writes.queued = false
+	if s.writable.count == 0 {
+		return
+	}
+	s.stage.take(&s.writable)
+	for range s.writable.count { // route may add logs, for the next call
+		l := s.writable.pop()
 		if !l.delaysWrites() {
 			l.route()
 		}
 	}
-	s.writable = slices.Delete(s.writable, 0, count)
 }
 
 // mayWrite says what of a log may be written to its segments now: full blocks
