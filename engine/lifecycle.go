@@ -43,6 +43,7 @@ type listID uint8
 const (
 	noList listID = iota
 	listWritable
+	listChanged
 	listOpen
 	listLoading
 	listDeleting
@@ -60,6 +61,7 @@ type listRule struct {
 
 var listRules = [listCount]listRule{
 	listWritable: {name: "writable", awaited: forMove},
+	listChanged:  {name: "changed", awaited: forMove},
 	listOpen:     {name: "open"},
 	listLoading:  {name: "loading"},
 	listDeleting: {name: "deleting"},
@@ -70,6 +72,7 @@ var listRules = [listCount]listRule{
 func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
 		listWritable: &s.writable,
+		listChanged:  &s.changed,
 		listOpen:     &s.logs,
 		listLoading:  &s.loads.logs,
 		listDeleting: &s.deleting,
@@ -215,6 +218,9 @@ func (s *shard) detach(l *Log) {
 
 // leaveLists takes a log out of all lists and timers of the shard. What the log had left to publish is published first.
 func (s *shard) leaveLists(l *Log) {
+	if l.in(listChanged) {
+		l.reportFrontiers()
+	}
 	//LEAVE
 	for _, list := range s.lists[noList+1:] {
 		list.remove(l)

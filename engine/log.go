@@ -93,7 +93,6 @@ type Log struct {
 	flushed       mark // S: everything below is flushed in the segments
 	completed     mark // W: everything below has a completed write
 	next          mark // where the next batch goes, in active
-	isChanged     bool // in shard.changed
 	hasUnstable   bool
 	unstable      int64 // of the last EffectUnstable
 
@@ -231,12 +230,7 @@ func (l *Log) publish() {
 }
 
 // change queues the log for the report at the end of the turn.
-func (l *Log) change() {
-	if !l.isChanged {
-		l.isChanged = true
-		l.shard.changed = append(l.shard.changed, l)
-	}
-}
+func (l *Log) change() { l.shard.changed.push(l) }
 
 // advance derives the published frontiers from what is written and flushed.
 func (l *Log) advance() {

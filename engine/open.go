@@ -263,6 +263,6 @@ func (l *Log) allFiles() []*segmentFile {
 
 // idle says that the shard waits for input, the disk or a clock.
 func (s *shard) idle() bool {
-	return s.takenAt == len(s.taken) && s.inbox.empty() && len(s.readyJobs) == 0 && len(s.changed) == 0 && s.writable.count == 0 && s.journal.pace.idle() &&
+	return s.takenAt == len(s.taken) && s.inbox.empty() && len(s.readyJobs) == 0 && s.changed.count == 0 && s.writable.count == 0 && s.journal.pace.idle() &&
 		len(s.joins.woken) == 0
 }

@@ -99,7 +99,7 @@ type shardRun struct {
 	logs     logList // open ones, in order of opening
 	deleting logList // being deleted: closed, and not durably gone
 	writable logList // have bytes to write and may write them now
-	changed  []*Log  // have frontiers to report at the end of the turn
+	changed  logList // have frontiers to report at the end of the turn
 	restated []*Log  // have a LogState to publish
 	starved  []*Log  // wait for memory, first come first served
 	// unanswered is how many bytes of appends are in the tail and have no answer yet, of all logs.
@@ -306,7 +306,7 @@ func (s *shard) settle() {
 		s.report()
 		s.reads.startCold()
 		s.transfers.serve(s)
-		if len(s.readyJobs) == 0 && len(s.changed) == 0 && s.writable.count == 0 && !s.watch() && !s.transfers.added {
+		if len(s.readyJobs) == 0 && s.changed.count == 0 && s.writable.count == 0 && !s.watch() && !s.transfers.added {
 			break
 		}
 	}
@@ -476,13 +476,9 @@ func (s *shard) doubtFlush(op *disk.Operation) {
 
 // report tells the replicas of all logs whose frontiers moved, once each.
 func (s *shard) report() {
-	for i := 0; i < len(s.changed); i++ {
-		l := s.changed[i]
-		s.changed[i] = nil
-		l.isChanged = false
-		l.reportFrontiers()
+	for s.changed.count > 0 {
+		s.changed.pop().reportFrontiers()
 	}
-	s.changed = s.changed[:0]
 	s.joins.resumeWoken()
 	s.publishStates()
 }
