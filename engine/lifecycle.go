@@ -44,6 +44,7 @@ const (
 	noList listID = iota
 	listWritable
 	listChanged
+	listRestated
 	listOpen
 	listLoading
 	listDeleting
@@ -62,6 +63,7 @@ type listRule struct {
 var listRules = [listCount]listRule{
 	listWritable: {name: "writable", awaited: forMove},
 	listChanged:  {name: "changed", awaited: forMove},
+	listRestated: {name: "restated", awaited: forMove},
 	listOpen:     {name: "open"},
 	listLoading:  {name: "loading"},
 	listDeleting: {name: "deleting"},
@@ -73,6 +75,7 @@ func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
 		listWritable: &s.writable,
 		listChanged:  &s.changed,
+		listRestated: &s.restated,
 		listOpen:     &s.logs,
 		listLoading:  &s.loads.logs,
 		listDeleting: &s.deleting,
@@ -220,6 +223,9 @@ func (s *shard) detach(l *Log) {
 func (s *shard) leaveLists(l *Log) {
 	if l.in(listChanged) {
 		l.reportFrontiers()
+	}
+	if l.in(listRestated) {
+		l.publishState()
 	}
 	//LEAVE
 	for _, list := range s.lists[noList+1:] {

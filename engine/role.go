@@ -104,7 +104,6 @@ type LogState struct {
 type logReplication struct {
 	// Owned by the shard.
 	enabled       bool
-	listed        bool // in shard.restated
 	noSpace       int64
 	leaderOnlyEnd int64
 	awaitedEnd    int64
@@ -200,20 +199,16 @@ func (l *Log) takeRole() {
 
 // restate schedules an update of State.
 func (l *Log) restate() {
-	if r := &l.replication; r.enabled && !r.listed {
-		r.listed = true
-		l.shard.restated = append(l.shard.restated, l)
+	if l.replication.enabled {
+		l.shard.restated.push(l)
 	}
 }
 
 // publishStates updates State for all logs that changed.
 func (s *shard) publishStates() {
-	for i, l := range s.restated {
-		s.restated[i] = nil
-		l.replication.listed = false
-		l.publishState()
+	for s.restated.count > 0 {
+		s.restated.pop().publishState()
 	}
-	s.restated = s.restated[:0]
 }
 
 func (l *Log) publishState() {

@@ -100,7 +100,7 @@ type shardRun struct {
 	deleting logList // being deleted: closed, and not durably gone
 	writable logList // have bytes to write and may write them now
 	changed  logList // have frontiers to report at the end of the turn
-	restated []*Log  // have a LogState to publish
+	restated logList // have a LogState to publish
 	starved  []*Log  // wait for memory, first come first served
 	// unanswered is how many bytes of appends are in the tail and have no answer yet, of all logs.
 	unanswered int64
