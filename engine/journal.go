@@ -137,7 +137,7 @@ func (q *commitJournal) used() int64 { return int64(q.head - q.from) }
 func (q *commitJournal) ring() plan.Ring {
 	s := q.shard
 	backlogHoldsMemory := s.saturated() && s.unanswered > q.used() // a trim would only delay the writes that free it
-	r := plan.Ring{Bytes: q.size, Used: q.used(), Hungry: (len(s.starved) > 0 || s.owed > 0) && !backlogHoldsMemory}
+	r := plan.Ring{Bytes: q.size, Used: q.used(), Hungry: (s.starved.count > 0 || s.owed > 0) && !backlogHoldsMemory}
 	if len(q.live) > 0 {
 		r.AgeOfOldest = q.shard.since(q.live[0].at)
 	}

@@ -45,6 +45,7 @@ const (
 	listWritable
 	listChanged
 	listRestated
+	listStarved
 	listOpen
 	listLoading
 	listDeleting
@@ -64,6 +65,7 @@ var listRules = [listCount]listRule{
 	listWritable: {name: "writable", awaited: forMove},
 	listChanged:  {name: "changed", awaited: forMove},
 	listRestated: {name: "restated", awaited: forMove},
+	listStarved:  {name: "starved"},
 	listOpen:     {name: "open"},
 	listLoading:  {name: "loading"},
 	listDeleting: {name: "deleting"},
@@ -76,6 +78,7 @@ func (s *shard) initLists() {
 		listWritable: &s.writable,
 		listChanged:  &s.changed,
 		listRestated: &s.restated,
+		listStarved:  &s.starved,
 		listOpen:     &s.logs,
 		listLoading:  &s.loads.logs,
 		listDeleting: &s.deleting,

@@ -106,7 +106,6 @@ type Log struct {
 	staged      logStage
 	side        logSide
 	waiting     appendQueue // appends that wait for room
-	starving    bool        // in shard.starved
 	parked      parkedParts // readers that wait for the high watermark
 	streams     *stream     // consumers behind the tail that go on where they stopped
 	streamCount int

@@ -1,7 +1,5 @@
 package engine
 
-import "slices"
-
 // begMemoryBytes is how much cache a shard asks another one for at a time.
 const begMemoryBytes = 4 << 20
 
@@ -10,10 +8,10 @@ const begMemoryBytes = 4 << 20
 // keep for readers is worth less than an append. They are asked once for each time
 // that memory came back; one that has none to give now remembers.
 func (s *shard) begMemory() {
-	if s.begged || len(s.starved) == 0 || s.tail.overShare() {
+	if s.begged || s.starved.count == 0 || s.tail.overShare() {
 		return
 	}
-	if s.tail.crowded() && !slices.ContainsFunc(s.starved, func(l *Log) bool { return l.light(0) }) {
+	if s.tail.crowded() && !s.starved.contains(func(l *Log) bool { return l.light(0) }) {
 		return
 	}
 	s.begged = true

@@ -101,7 +101,8 @@ type shardRun struct {
 	writable logList // have bytes to write and may write them now
 	changed  logList // have frontiers to report at the end of the turn
 	restated logList // have a LogState to publish
-	starved  []*Log  // wait for memory, first come first served
+	starved  logList // wait for memory, first come first served
+	feeding  *Log    // the first of them while it tries again, until it starves again
 	// unanswered is how many bytes of appends are in the tail and have no answer yet, of all logs.
 	unanswered int64
 	names      map[LogID]*Log

@@ -385,10 +385,6 @@ func (s *shard) letGo(l *Log) {
 	if i := slices.Index(s.journal.trim.logs, l); i >= 0 {
 		s.journal.trim.logs[i] = nil
 	}
-	if l.starving {
-		l.starving = false
-		s.starved = without(s.starved, l)
-	}
 	s.reads.shut(l)
 	l.invalidateCold()
 	s.counters.corruptRanges.Add(-l.corruptRangesCounted)
@@ -403,15 +399,6 @@ func (q *appendQueue) length() (n int64) {
 		n++
 	}
 	return n
-}
-
-func without(logs []*Log, l *Log) []*Log {
-	for i := range logs {
-		if logs[i] == l {
-			return append(logs[:i:i], logs[i+1:]...)
-		}
-	}
-	return logs
 }
 
 // expect notes that a log is going to come.

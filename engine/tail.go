@@ -455,34 +455,35 @@ func (l *Log) starve() error {
 	if short := l.shard.short; short != nil {
 		return l.noSpace(short)
 	}
-	if !l.starving {
-		l.starving = true
-		l.shard.stage.expire(l.shard)
-		l.shard.starved = append(l.shard.starved, l)
+	if s := l.shard; !l.in(listStarved) || s.feeding == l {
+		if s.feeding == l {
+			s.feeding = nil
+		}
+		s.stage.expire(s)
+		s.starved.push(l)
 	}
 	return nil
 }
 
 // feedStarved lets the logs that wait for memory try again when there may be some: light ones, then all in order of arrival.
 func (s *shard) feedStarved() {
-	if !s.tail.released || len(s.starved) == 0 {
+	if !s.tail.released || s.starved.count == 0 {
 		s.tail.released = false
 		return
 	}
 	s.tail.released = false
-	for _, l := range s.starved {
+	for l := range s.starved.all {
 		if l.light(0) {
 			l.retryWaiting() // it stays in the list
 		}
 	}
-	for i, l := range s.starved {
-		l.starving = false
+	for l := range s.starved.all {
+		s.feeding = l
 		l.retryWaiting()
-		if l.starving {
-			// It queued itself again at the end; it keeps its place instead.
-			s.starved = append(s.starved[:0], s.starved[i:len(s.starved)-1]...)
-			return
+		if s.feeding == nil {
+			return // it has starved again, and keeps its place
 		}
+		s.feeding = nil
+		s.starved.remove(l)
 	}
-	s.starved = s.starved[:0]
 }

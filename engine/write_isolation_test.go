@@ -101,8 +101,8 @@ func TestLightLogUsesTheEndOfAFullJournal(t *testing.T) {
 		r.run(load, 20*time.Millisecond)
 	}
 	p50, _ := jitteryVolume.lightBounds(load)
-	if got := r.run(load, 200*time.Millisecond); len(s.starved) == 0 || got.lightP50 > p50 {
-		t.Errorf("light p50 %v while %d logs wait", got.lightP50, len(s.starved))
+	if got := r.run(load, 200*time.Millisecond); s.starved.count == 0 || got.lightP50 > p50 {
+		t.Errorf("light p50 %v while %d logs wait", got.lightP50, s.starved.count)
 	}
 }
 

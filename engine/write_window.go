@@ -91,7 +91,7 @@ func (a *admission) waiting() bool {
 // backlog returns about how many bytes wait for the device.
 func (w *writeQueue) backlog(s *shard) int64 {
 	switch {
-	case w.writers.count > 0, len(s.starved) > 0 && s.journal.full():
+	case w.writers.count > 0, s.starved.count > 0 && s.journal.full():
 		return scheduler.OverlapBytes
 	case w.paced, w.sources[fromTurns].waiting:
 		return w.bytes
