@@ -23,7 +23,7 @@ const blocksStep = 64
 type commit struct {
 	front round
 	back  round
-	logs  []*Log      // have completed batches that a front round is to flush
+	logs  logList     // have completed batches that a front round is to flush
 	syncs []*syncWait // jobs that wait for the next front round
 
 	backLock jobLock // held by the job that uses back
@@ -70,7 +70,6 @@ type logLazy struct {
 	log    *Log
 	since  time.Duration // when the oldest unflushed batch was staged or completed
 	wanted bool          // flush it whatever flush.messages says
-	listed bool          // in commit.logs
 	timer  timer
 }
 
@@ -78,12 +77,11 @@ func (z *logLazy) expire(*shard) { z.wanted = true }
 
 // want notes that a log may have something for a front round.
 func (c *commit) want(l *Log) {
-	if l.lazy.listed || l.completed.offset <= l.flushed.offset || !l.flushesItself() {
+	if l.in(listUnflushed) || l.completed.offset <= l.flushed.offset || !l.flushesItself() {
 		return
 	}
-	l.lazy.listed = true
 	l.lazy.since = l.stagedSince()
-	c.logs = append(c.logs, l)
+	c.logs.push(l)
 	l.flushInTime()
 }
 
@@ -116,14 +114,14 @@ const relaxedFlushBytes = 4 << 20
 // syncfs. Any fsync commits the metadata of all written files, so the interval grows with their number.
 func (c *commit) drainDeviceCache() {
 	const bytesPerLog, intervalMax = 1 << 20, 64 << 20
-	if c.unflushed < min(max(relaxedFlushBytes, int64(len(c.logs))*bytesPerLog), intervalMax) {
+	if c.unflushed < min(max(relaxedFlushBytes, int64(c.logs.count)*bytesPerLog), intervalMax) {
 		return
 	}
 	c.unflushed = 0
 	for range plan.FilesFlushMax {
 		var largest *Log
 		bytes := int64(plan.PieceBytes)
-		for _, l := range c.logs {
+		for l := range c.logs.all {
 			if l.config.relaxed() && !l.lazy.wanted && l.unflushedBytes() >= bytes {
 				largest, bytes = l, l.unflushedBytes()
 			}
@@ -167,12 +165,12 @@ func (l *Log) wantsFlush() bool {
 func (s *shard) startFlush() {
 	c := &s.commit
 	r := &c.front
-	if r.pending > 0 || len(c.logs)+len(c.syncs) == 0 || s.err != nil {
+	if r.pending > 0 || c.logs.count+len(c.syncs) == 0 || s.err != nil {
 		return
 	}
 	c.drainDeviceCache()
 	choice := plan.Flush{FilesMax: s.options.FilesFlushMax, Logs: len(c.syncs), Files: len(c.syncs)}
-	for _, l := range c.logs {
+	for l := range c.logs.all {
 		if l.wantsFlush() {
 			choice.Logs++
 			choice.Files += l.unflushedFiles()
@@ -186,7 +184,7 @@ func (s *shard) startFlush() {
 	for _, w := range r.syncing {
 		r.add(w.file)
 	}
-	for _, l := range c.logs {
+	for l := range c.logs.all {
 		// With one operation for everything, relaxed ones too: it costs them nothing.
 		if r.way == plan.Everything || l.wantsFlush() {
 			r.capture(l)
@@ -337,18 +335,14 @@ func (r *round) returned(s *shard) {
 
 // keepWanting drops the logs that have nothing left to flush.
 func (c *commit) keepWanting(s *shard) {
-	kept := c.logs[:0]
-	for _, l := range c.logs {
+	for l := range c.logs.all {
 		if l.completed.offset > l.flushed.offset && l.failed == nil && l.closed == nil && l.flushesItself() {
-			kept = append(kept, l)
 			l.flushInTime() // what came during the flush has nobody else who asks
 			continue
 		}
-		l.lazy.listed = false
+		c.logs.remove(l)
 		s.timers.clear(&l.lazy.timer)
 	}
-	clear(c.logs[len(kept):])
-	c.logs = kept
 }
 
 // outcome returns the round's error, after failing what it concerns: nobody

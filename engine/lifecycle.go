@@ -45,6 +45,7 @@ const (
 	listWritable
 	listChanged
 	listRestated
+	listUnflushed
 	listStarved
 	listOpen
 	listLoading
@@ -62,27 +63,29 @@ type listRule struct {
 }
 
 var listRules = [listCount]listRule{
-	listWritable: {name: "writable", awaited: forMove},
-	listChanged:  {name: "changed", awaited: forMove},
-	listRestated: {name: "restated", awaited: forMove},
-	listStarved:  {name: "starved"},
-	listOpen:     {name: "open"},
-	listLoading:  {name: "loading"},
-	listDeleting: {name: "deleting"},
-	listRotation: {name: "rotation of file checks"},
+	listWritable:  {name: "writable", awaited: forMove},
+	listChanged:   {name: "changed", awaited: forMove},
+	listRestated:  {name: "restated", awaited: forMove},
+	listUnflushed: {name: "unflushed", awaited: forMove},
+	listStarved:   {name: "starved"},
+	listOpen:      {name: "open"},
+	listLoading:   {name: "loading"},
+	listDeleting:  {name: "deleting"},
+	listRotation:  {name: "rotation of file checks"},
 }
 
 // initLists registers the shard's lists.
 func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
-		listWritable: &s.writable,
-		listChanged:  &s.changed,
-		listRestated: &s.restated,
-		listStarved:  &s.starved,
-		listOpen:     &s.logs,
-		listLoading:  &s.loads.logs,
-		listDeleting: &s.deleting,
-		listRotation: &s.fileCheck.rotation,
+		listWritable:  &s.writable,
+		listChanged:   &s.changed,
+		listRestated:  &s.restated,
+		listUnflushed: &s.commit.logs,
+		listStarved:   &s.starved,
+		listOpen:      &s.logs,
+		listLoading:   &s.loads.logs,
+		listDeleting:  &s.deleting,
+		listRotation:  &s.fileCheck.rotation,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id

@@ -319,8 +319,8 @@ func (s *shard) settle() {
 // noteUnflushed publishes since when the oldest written batch waits for its flush.
 func (s *shard) noteUnflushed() {
 	oldest := time.Duration(0)
-	if len(s.commit.logs) > 0 {
-		oldest = s.commit.logs[0].lazy.since
+	if s.commit.logs.count > 0 {
+		oldest = s.commit.logs.front().lazy.since
 	}
 	s.counters.unflushedSince.Store(int64(oldest))
 }

@@ -309,7 +309,7 @@ func (e *Engine) redirect(m *moving, from *shard, fence *call) {
 // checkpoints can follow each other without a pause.
 func (l *Log) atRest() bool {
 	return l.usable() == nil && l.flushedAll() &&
-		l.writes.count == 0 && !l.in(listWritable) && !l.lazy.listed && !l.in(listChanged) && !l.in(listRestated) &&
+		l.writes.count == 0 && !l.in(listWritable) && !l.in(listUnflushed) && !l.in(listChanged) && !l.in(listRestated) &&
 		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 &&
 		l.inFlight == 0 && !l.inWriteQueue()
 }

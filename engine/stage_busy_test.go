@@ -43,7 +43,7 @@ func TestQuietRelaxedLogReturnsToTheJournal(t *testing.T) {
 	r := busyRig(t, relaxedConfig)
 	r.pass(plan.TrimAge + time.Second) // trims its first batch
 	r.fill(9, 30_000)
-	if r.pass(31 * time.Second); r.log.path.Direct() || len(r.log.shard.commit.logs) > 0 {
+	if r.pass(31 * time.Second); r.log.path.Direct() || r.log.shard.commit.logs.count > 0 {
 		t.Errorf("it is still direct: %v", r)
 	}
 }
