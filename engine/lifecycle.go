@@ -46,6 +46,7 @@ const (
 	listChanged
 	listRestated
 	listUnflushed
+	listDelayed
 	listStarved
 	listOpen
 	listLoading
@@ -67,6 +68,7 @@ var listRules = [listCount]listRule{
 	listChanged:   {name: "changed", awaited: forMove},
 	listRestated:  {name: "restated", awaited: forMove},
 	listUnflushed: {name: "unflushed", awaited: forMove},
+	listDelayed:   {name: "delayed by staging", awaited: forMove},
 	listStarved:   {name: "starved"},
 	listOpen:      {name: "open"},
 	listLoading:   {name: "loading"},
@@ -81,6 +83,7 @@ func (s *shard) initLists() {
 		listChanged:   &s.changed,
 		listRestated:  &s.restated,
 		listUnflushed: &s.commit.logs,
+		listDelayed:   &s.stage.delayed,
 		listStarved:   &s.starved,
 		listOpen:      &s.logs,
 		listLoading:   &s.loads.logs,

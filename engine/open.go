@@ -234,7 +234,7 @@ func (l *Log) setEnd(end mark) {
 	l.writes.submitted, l.writes.boundary = end, end
 	l.space.lookAt = 0
 	l.restartRun(end)
-	l.staged = logStage{seen: end, delayed: l.staged.delayed} // a quiesced log has no entries there
+	l.staged = logStage{seen: end} // a quiesced log has no entries there
 	l.entries = deque[entryMark]{}
 	// What was asked of offsets that a cut took: a trim, or a flush, must not wait for it.
 	l.settleTo = min(l.settleTo, end.offset)

@@ -40,8 +40,8 @@ type stage struct {
 	builder journal.Builder
 	added   []stagedRun // of the frame being built
 
-	delayed  []*Log // their writes wait for more batches
-	released int64  // position up to which no batch is delayed
+	delayed  logList // their writes wait for more batches
+	released int64   // position up to which no batch is delayed
 	timer    timer
 }
 
@@ -64,7 +64,6 @@ type logStage struct {
 	written  int64 // everything below is staged or on the device
 	entries  deque[entryMark]
 	due      int64 // batches below are not delayed any longer
-	delayed  bool  // in stage.delayed
 	period   int   // the last one of stageDemand that counted the log
 }
 
@@ -254,11 +253,11 @@ func (l *Log) delaysWrites() bool {
 	}
 	x, g := &l.staged, &l.shard.stage
 	sent := max(l.journaled.offset, l.writes.boundary.offset)
-	if !x.delayed && max(sent, x.due) < l.next.offset {
-		if len(g.delayed) == 0 {
+	if !l.in(listDelayed) && max(sent, x.due) < l.next.offset {
+		if g.delayed.count == 0 {
 			l.shard.timers.set(&g.timer, l.shard.now+g.file.demand.delay(), g)
 		}
-		x.delayed, g.delayed = true, append(g.delayed, l)
+		g.delayed.push(l)
 	}
 	if min(l.pending(), l.unsubmitted()) >= plan.PieceBytes {
 		x.due = max(x.due, sent+1)
@@ -273,7 +272,8 @@ func (g *stage) expire(*shard) { g.release(g.ring.Head) }
 func (g *stage) release(position int64) {
 	g.shard.timers.clear(&g.timer)
 	g.released = position
-	for _, l := range g.delayed {
+	for g.delayed.count > 0 {
+		l := g.delayed.pop()
 		x := &l.staged
 		for i := x.entries.count - 1; i >= 0; i-- {
 			if e := x.entries.at(i); g.frame(e.sequence).end <= position {
@@ -281,9 +281,6 @@ func (g *stage) release(position int64) {
 				break
 			}
 		}
-		x.delayed = false
 		l.wantWrites()
 	}
-	clear(g.delayed)
-	g.delayed = g.delayed[:0]
 }

@@ -15,8 +15,8 @@ func busyRig(t *testing.T, config LogConfig) *rig {
 	r.log.shard.stage.file.demand.now.Bytes = 1 << 30
 	r.fill(9, 30_000)
 	r.fill(1, 100)
-	if l := r.log; !l.path.Direct() || !l.staged.delayed || l.completed.offset == l.next.offset {
-		t.Fatalf("state %d, delayed %t, offsets %v", l.path, l.staged.delayed, r)
+	if l := r.log; !l.path.Direct() || !l.in(listDelayed) || l.completed.offset == l.next.offset {
+		t.Fatalf("state %d, delayed %t, offsets %v", l.path, l.in(listDelayed), r)
 	}
 	return r
 }
