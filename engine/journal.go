@@ -426,7 +426,7 @@ func (l *Log) entryDurable(e *framed) {
 // outOfJournal says that no list, frame or entry of the shard's journal knows the log.
 func (l *Log) outOfJournal() bool {
 	return l.inFlight == 0 && l.path == scheduler.Journaling && l.entries.count == 0 &&
-		!l.back.queued && !l.back.listed && !l.back.waiting && !l.in(listDelayed)
+		!l.in(listBackQueue) && !l.in(listBackDue) && !l.in(listBackWaiting) && !l.in(listDelayed)
 }
 
 // dropEntries forgets entries that the segments have made superfluous.

@@ -46,6 +46,9 @@ const (
 	listChanged
 	listRestated
 	listUnflushed
+	listBackQueue
+	listBackDue
+	listBackWaiting
 	listDelayed
 	listStarved
 	listOpen
@@ -64,31 +67,37 @@ type listRule struct {
 }
 
 var listRules = [listCount]listRule{
-	listWritable:  {name: "writable", awaited: forMove},
-	listChanged:   {name: "changed", awaited: forMove},
-	listRestated:  {name: "restated", awaited: forMove},
-	listUnflushed: {name: "unflushed", awaited: forMove},
-	listDelayed:   {name: "delayed by staging", awaited: forMove},
-	listStarved:   {name: "starved"},
-	listOpen:      {name: "open"},
-	listLoading:   {name: "loading"},
-	listDeleting:  {name: "deleting"},
-	listRotation:  {name: "rotation of file checks"},
+	listWritable:    {name: "writable", awaited: forMove},
+	listChanged:     {name: "changed", awaited: forMove},
+	listRestated:    {name: "restated", awaited: forMove},
+	listUnflushed:   {name: "unflushed", awaited: forMove},
+	listBackQueue:   {name: "write-back", awaited: forMove},
+	listBackDue:     {name: "write-back due", awaited: forMove},
+	listBackWaiting: {name: "write-back waiting", awaited: forMove},
+	listDelayed:     {name: "delayed by staging", awaited: forMove},
+	listStarved:     {name: "starved"},
+	listOpen:        {name: "open"},
+	listLoading:     {name: "loading"},
+	listDeleting:    {name: "deleting"},
+	listRotation:    {name: "rotation of file checks"},
 }
 
 // initLists registers the shard's lists.
 func (s *shard) initLists() {
 	s.lists = [listCount]*logList{
-		listWritable:  &s.writable,
-		listChanged:   &s.changed,
-		listRestated:  &s.restated,
-		listUnflushed: &s.commit.logs,
-		listDelayed:   &s.stage.delayed,
-		listStarved:   &s.starved,
-		listOpen:      &s.logs,
-		listLoading:   &s.loads.logs,
-		listDeleting:  &s.deleting,
-		listRotation:  &s.fileCheck.rotation,
+		listWritable:    &s.writable,
+		listChanged:     &s.changed,
+		listRestated:    &s.restated,
+		listUnflushed:   &s.commit.logs,
+		listBackQueue:   &s.journal.pace.queue,
+		listBackDue:     &s.journal.pace.due,
+		listBackWaiting: &s.journal.pace.waiting,
+		listDelayed:     &s.stage.delayed,
+		listStarved:     &s.starved,
+		listOpen:        &s.logs,
+		listLoading:     &s.loads.logs,
+		listDeleting:    &s.deleting,
+		listRotation:    &s.fileCheck.rotation,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id

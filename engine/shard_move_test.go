@@ -85,8 +85,8 @@ func TestALogThatWaitsForWriteBackMoves(t *testing.T) {
 		r.appendTo(n, 40<<10, l)
 	}
 	r.appendTo(9, 600<<10, l)
-	if !l.back.queued || l.flushed.offset < l.next.offset {
-		t.Fatalf("queued %v, %+v", l.back.queued, l.frontiers())
+	if !l.in(listBackQueue) || l.flushed.offset < l.next.offset {
+		t.Fatalf("queued %v, %+v", l.in(listBackQueue), l.frontiers())
 	}
 	moved := false
 	from.inbox.send(message{call: &call{ended: make(chan struct{}), run: func(j *job) error {

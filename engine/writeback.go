@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"slices"
 	"time"
 
 	"ringlog/engine/plan"
@@ -21,18 +20,15 @@ const (
 type logBack struct {
 	allowed allowance
 	due     int64 // offset up to which its bytes must reach the segments
-	queued  bool  // in writeBack.queue
-	listed  bool  // in writeBack.due
-	waiting bool  // in writeBack.waiting
 }
 
 // writeBack writes to the segments what the journal has made durable, in large pieces
 // and no faster than needed: a flush is of the whole device, so whatever else the
 // device has to do makes commits slower (rule 14).
 type writeBack struct {
-	queue   []*Log // have journaled bytes to write back; oldest first
-	due     []*Log // those that a trim waits for
-	waiting []*Log // may write, and found the allowance used up
+	queue   logList // have journaled bytes to write back; oldest first
+	due     logList // those that a trim waits for
+	waiting logList // may write, and found the allowance used up
 
 	inFlight  int64 // bytes of write-back being written
 	allowance int64 // bytes that may be written now
@@ -59,31 +55,19 @@ const rateWindow = 50 * time.Millisecond
 func (p *writeBack) expire(*shard) {}
 
 // add queues a log that has got an entry.
-func (p *writeBack) add(l *Log) {
-	if !l.back.queued {
-		l.back.queued = true
-		p.queue = append(p.queue, l)
-	}
-}
+func (p *writeBack) add(l *Log) { p.queue.push(l) }
 
-// forget takes a log out of the queue of which the segments have everything: while the
-// ring is nearly empty nothing else would.
-func (p *writeBack) forget(l *Log) {
-	if l.back.queued {
-		l.back.queued = false
-		p.queue = slices.DeleteFunc(p.queue, func(queued *Log) bool { return queued == l })
-	}
-}
+// forget takes a log out of the queue once its segments have everything. While the journal is nearly empty, nothing else would.
+func (p *writeBack) forget(l *Log) { p.queue.remove(l) }
 
 // idle says that nothing waits to be written back now.
-func (p *writeBack) idle() bool { return len(p.due)+len(p.waiting) == 0 }
+func (p *writeBack) idle() bool { return p.due.count+p.waiting.count == 0 }
 
 // demand makes everything of l below offset due.
 func (p *writeBack) demand(l *Log, offset int64) {
 	l.back.due = max(l.back.due, offset)
-	if !l.back.listed && l.back.due > l.completed.offset {
-		l.back.listed = true
-		p.due = append(p.due, l)
+	if l.back.due > l.completed.offset {
+		p.due.push(l)
 	}
 }
 
@@ -91,25 +75,24 @@ func (p *writeBack) demand(l *Log, offset int64) {
 func (s *shard) writeBack() {
 	q := &s.journal
 	p := &q.pace
-	if len(p.queue)+len(p.due)+len(p.waiting) == 0 || s.err != nil {
+	if p.queue.count+p.due.count+p.waiting.count == 0 || s.err != nil {
 		return
 	}
 	p.idleTurns++
 	now := &p.now
-	*now = plan.Pace{Ring: q.ring(), JournalRate: p.measure(s), Trimming: len(p.due)+len(p.waiting) > 0, Hurry: p.hurry}
+	*now = plan.Pace{Ring: q.ring(), JournalRate: p.measure(s), Trimming: p.due.count+p.waiting.count > 0, Hurry: p.hurry}
 	now.KeepUp = p.pieceBytes >= plan.PieceBytes // waiting would not make the writes larger
 	p.refill(s)
-	p.serve(s, &p.waiting, func(l *Log) { l.back.waiting = false })
-	p.serve(s, &p.due, func(l *Log) { l.back.listed, l.back.allowed = false, backAll })
-	if len(p.due) == 0 {
+	p.serve(s, &p.waiting, func(*Log) {})
+	p.serve(s, &p.due, func(l *Log) { l.back.allowed = backAll })
+	if p.due.count == 0 {
 		p.serve(s, &p.queue, func(l *Log) {
-			l.back.queued = false
 			if l.back.allowed == backNone && l.journaled.total-l.writes.submitted.total >= p.pieceBytes && !l.defersCheckpoint() {
 				l.back.allowed = backFull
 			}
 		})
 	}
-	if len(p.due)+len(p.waiting) > 0 && p.allowance <= 0 {
+	if p.due.count+p.waiting.count > 0 && p.allowance <= 0 {
 		wait := time.Duration(float64(-p.allowance+p.pieceBytes) / float64(max(p.limits.Rate, 1)) * float64(time.Second))
 		s.timers.set(&p.timer, s.now+max(wait, 200*time.Microsecond), p)
 	}
@@ -156,21 +139,16 @@ func (p *writeBack) spent(s *shard) bool {
 }
 
 // serve takes logs from a list, oldest first, while something may be written.
-func (p *writeBack) serve(s *shard, list *[]*Log, admit func(l *Log)) {
-	taken, n := 0, len(*list)
-	for taken < n && !p.spent(s) {
-		l := (*list)[taken]
-		(*list)[taken] = nil
-		taken++
+func (p *writeBack) serve(s *shard, list *logList, admit func(l *Log)) {
+	for range list.count { // a log may add itself again, for the next call
+		if p.spent(s) {
+			return
+		}
+		l := list.pop()
 		admit(l)
 		if l.usable() == nil && l.back.allowed != backNone {
 			l.submitWrites()
 		}
-	}
-	if taken > 0 {
-		left := copy(*list, (*list)[taken:])
-		clear((*list)[left:])
-		*list = (*list)[:left]
 	}
 }
 
@@ -179,10 +157,7 @@ func (p *writeBack) allow(l *Log) bool {
 	if !p.spent(l.shard) {
 		return true
 	}
-	if !l.back.waiting {
-		l.back.waiting = true
-		p.waiting = append(p.waiting, l)
-	}
+	p.waiting.push(l)
 	return false
 }
 
