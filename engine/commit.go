@@ -102,7 +102,7 @@ func (l *Log) flushesItself() bool {
 // writingGroup reports whether the log's fsync waits for the rest of its direct writes.
 func (l *Log) writingGroup() bool {
 	writes := l.writes.count > 0 && l.unflushedBytes() < scheduler.OverlapBytes
-	begins := l.awaitsWindow && l.unflushedBytes() <= plan.PieceBytes // with more, it may have to wait for all other writers
+	begins := l.awaitsWindow() && l.unflushedBytes() <= plan.PieceBytes // with more, it may have to wait for all other writers
 	return l.path.Direct() && !l.config.relaxed() && (writes || begins)
 }
 

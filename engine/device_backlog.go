@@ -19,9 +19,9 @@ func (b *backlogWatch) tick(s *shard) time.Duration {
 		b.waited += eraLength
 		return max(b.waited, b.last)
 	}
-	for _, queue := range [...]*deque[queuedLog]{&s.queue.writers, &s.queue.logs} {
+	for _, queue := range [...]*logList{&s.queue.writers, &s.queue.logs} {
 		if queue.count > 0 {
-			l := queue.front().log
+			l := queue.front()
 			*b = backlogWatch{log: l, end: l.next.offset, last: b.waited}
 			return b.last
 		}

@@ -71,7 +71,7 @@ func TestBacklogInTheWriteQueueIsReported(t *testing.T) {
 			t.Errorf("want a backlog of %v: %+v", want, d)
 		}
 	}
-	s.queue.writers.push(queuedLog{l, s.now})
+	s.queue.writers.push(l)
 	expect(9, 0) // always queued, but it keeps up
 	l.next.offset++
 	expect(9, 8*time.Second)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"ringlog/engine/scheduler"
 )
 
 // A log's lifecycle has three parts: the lists of its shard that it is in, the holds that count the work in flight on
@@ -45,6 +47,9 @@ const (
 	listWritable
 	listChanged
 	listRestated
+	listLight
+	listHeavy
+	listWriters
 	listUnflushed
 	listBackQueue
 	listBackDue
@@ -70,6 +75,9 @@ var listRules = [listCount]listRule{
 	listWritable:    {name: "writable", awaited: forMove},
 	listChanged:     {name: "changed", awaited: forMove},
 	listRestated:    {name: "restated", awaited: forMove},
+	listLight:       {name: "light turn", awaited: forMove | forTruncation},
+	listHeavy:       {name: "turn", awaited: forMove | forTruncation},
+	listWriters:     {name: "write window", awaited: forMove | forTruncation},
 	listUnflushed:   {name: "unflushed", awaited: forMove},
 	listBackQueue:   {name: "write-back", awaited: forMove},
 	listBackDue:     {name: "write-back due", awaited: forMove},
@@ -88,6 +96,9 @@ func (s *shard) initLists() {
 		listWritable:    &s.writable,
 		listChanged:     &s.changed,
 		listRestated:    &s.restated,
+		listLight:       &s.queue.light,
+		listHeavy:       &s.queue.logs,
+		listWriters:     &s.queue.writers,
 		listUnflushed:   &s.commit.logs,
 		listBackQueue:   &s.journal.pace.queue,
 		listBackDue:     &s.journal.pace.due,
@@ -245,7 +256,7 @@ func (s *shard) leaveLists(l *Log) {
 	if l.in(listRestated) {
 		l.publishState()
 	}
-	//LEAVE
+	s.queue.forget(l)
 	for _, list := range s.lists[noList+1:] {
 		list.remove(l)
 	}
@@ -311,6 +322,9 @@ func (s *shard) checkMember(q *logList, l *Log) error {
 	isReminder := listRules[q.id].awaited == 0
 	if isReminder && !s.holds(l) && !l.opening() {
 		return errors.New("the log is not open on this shard")
+	}
+	if (l.path == scheduler.Queued) != (l.in(listLight) || l.in(listHeavy)) {
+		return errors.New("the write path and the write queue disagree")
 	}
 	//CHECKS
 	return nil

@@ -15,13 +15,14 @@ type writeQueue struct {
 	policy scheduler.Shard
 	forced bool // by Stepper.GroupWrites
 
-	light, logs deque[queuedLog] // those whose state is Queued
-	bytes       int64            // that they have pending, about
-	inTurn      bool             // a log has its turn, which includes one direct write
+	light, logs logList // those whose state is Queued
+	bytes       int64   // that they have pending, about
+	inTurn      bool    // a log has its turn, which includes one direct write
 
-	writers deque[queuedLog] // have direct writes that wait for the window
-	writer  *Log             // the first of them, during its call of submitWrites
-	sent    int64            // by the first of them
+	writers     logList // have direct writes that wait for the window
+	writer      *Log    // the first of them, during its call of submitWrites
+	writerWaits bool    // that call has found the window closed
+	sent        int64   // by the first of them
 
 	topics [topicMeters]scheduler.Meter
 	admission
@@ -33,15 +34,11 @@ type writeQueue struct {
 // topicMeters bounds the memory for the load of topics. Two that share a meter look heavier than they are.
 const topicMeters = 1024
 
-type queuedLog struct {
-	log *Log
-	at  time.Duration
-}
-
 // logRoute is a log's part of the write policy.
 type logRoute struct {
 	path         scheduler.State
-	awaitsWindow bool          // in writeQueue.writers
+	queuedAt     time.Duration // when it entered writeQueue.light or writeQueue.logs
+	windowAt     time.Duration // when it entered writeQueue.writers
 	counted      int64         // bytes in writeQueue.bytes
 	uploadsUntil time.Duration // see backgroundCost
 	copying      bool          // to another disk
@@ -56,7 +53,30 @@ func topicMeter(label string) uint32 {
 	return crc32.ChecksumIEEE([]byte(strings.TrimRight(label, "0123456789"))) % topicMeters
 }
 
-func (l *Log) inWriteQueue() bool { return l.path == scheduler.Queued || l.awaitsWindow }
+// awaitsWindow reports whether the log's direct writes wait for the window.
+func (l *Log) awaitsWindow() bool {
+	w := &l.shard.queue
+	return l.in(listWriters) && (w.writer != l || w.writerWaits)
+}
+
+// awaitWindow queues the log behind the other writers.
+func (w *writeQueue) awaitWindow(l *Log) {
+	l.windowAt = l.shard.now
+	w.writers.push(l)
+}
+
+// forget takes back what a log that leaves the shard has pending.
+func (w *writeQueue) forget(l *Log) {
+	if l.path == scheduler.Queued {
+		w.bytes -= l.counted
+		l.path, l.counted = scheduler.Journaling, 0
+	}
+	if w.writers.front() == l {
+		w.sent = 0
+	}
+}
+
+func (l *Log) inWriteQueue() bool { return l.path == scheduler.Queued || l.awaitsWindow() }
 
 // light reports whether the log goes ahead of the others, also with so many more bytes.
 func (l *Log) light(more int64) bool {
@@ -72,10 +92,13 @@ func (w *writeQueue) queued() int { return w.light.count + w.logs.count }
 
 // longestWait returns how long the first log has been waiting.
 func (w *writeQueue) longestWait(s *shard) (wait time.Duration) {
-	for _, queue := range [...]*deque[queuedLog]{&w.light, &w.logs, &w.writers} {
-		if queue.count > 0 {
-			wait = max(wait, s.since(queue.front().at))
+	for _, queue := range [...]*logList{&w.light, &w.logs} {
+		if l := queue.front(); l != nil {
+			wait = max(wait, s.since(l.queuedAt))
 		}
+	}
+	if l := w.writers.front(); l != nil {
+		wait = max(wait, s.since(l.windowAt))
 	}
 	return wait
 }
@@ -142,9 +165,11 @@ func (l *Log) enter(next scheduler.State, pending int64) {
 		pending = 0
 	case before == next:
 	case l.light(0):
-		w.light.push(queuedLog{l, s.now})
+		l.queuedAt = s.now
+		w.light.push(l)
 	default:
-		w.logs.push(queuedLog{l, s.now})
+		l.queuedAt = s.now
+		w.logs.push(l)
 	}
 	w.bytes, l.counted = w.bytes+pending-l.counted, pending
 	switch next {
@@ -165,7 +190,7 @@ func (l *Log) enter(next scheduler.State, pending int64) {
 func (l *Log) leaveDirect() {
 	early := l.shard.faults.leaveDirectEarly.on() && l.writes.count == 0 // bytes in flight would send the log direct again, without end
 	unsynced := l.writes.count > 0 || l.flushed.offset < l.completed.offset
-	if l.path != scheduler.Syncing || l.awaitsWindow || unsynced && !early {
+	if l.path != scheduler.Syncing || l.awaitsWindow() || unsynced && !early {
 		return
 	}
 	l.path = scheduler.Journaling
@@ -217,8 +242,8 @@ func (w *writeQueue) serveTurns(s *shard) {
 }
 
 // takeTurn sends the bytes of the first log in a queue, unless they have to wait for a frame.
-func (w *writeQueue) takeTurn(s *shard, queue *deque[queuedLog]) bool {
-	l, light := queue.front().log, queue == &w.light
+func (w *writeQueue) takeTurn(s *shard, queue *logList) bool {
+	l, light := queue.front(), queue == &w.light
 	next, pending := l.decide(true)
 	if pending > 0 && next == scheduler.Journaling && !s.journal.add(l, light) {
 		return false
@@ -229,7 +254,7 @@ func (w *writeQueue) takeTurn(s *shard, queue *deque[queuedLog]) bool {
 	queue.pop()
 	w.inTurn = !light
 	l.enter(next, pending)
-	if w.inTurn = false; l.awaitsWindow { // the turn pays for the rest, or unfinished turns would pile up
+	if w.inTurn = false; l.awaitsWindow() { // the turn pays for the rest, or unfinished turns would pile up
 		w.sources[fromTurns].sent += min(l.unsubmitted(), scheduler.OverlapBytes)
 	}
 	return true
@@ -238,15 +263,17 @@ func (w *writeQueue) takeTurn(s *shard, queue *deque[queuedLog]) bool {
 // serveWriters continues direct writes. A log keeps the window until it has written enough for an fsync.
 func (w *writeQueue) serveWriters(s *shard) {
 	for w.writers.count > 0 && w.admits(s, fromWriters) {
-		l := w.writers.front().log
-		w.writer, l.awaitsWindow = l, false
+		l := w.writers.front()
+		w.writer, w.writerWaits = l, false
 		l.route()
-		if w.writer = nil; l.awaitsWindow && w.sent < scheduler.OverlapBytes {
+		w.writer = nil
+		if w.writerWaits && w.sent < scheduler.OverlapBytes {
 			return
 		}
 		w.writers.pop()
-		if w.sent = 0; l.awaitsWindow {
-			w.writers.push(queuedLog{l, s.now})
+		w.sent = 0
+		if w.writerWaits {
+			w.awaitWindow(l)
 		}
 	}
 }
@@ -255,13 +282,15 @@ func (w *writeQueue) serveWriters(s *shard) {
 func (w *writeQueue) admitsDirect(l *Log) bool {
 	first := w.writers.count == 0 || w.writer == l && w.sent < scheduler.OverlapBytes
 	switch {
-	case l.awaitsWindow:
+	case l.awaitsWindow():
 		return false
 	case w.inTurn:
 		w.inTurn, w.admitted = false, fromTurns
 	case !first || !w.admits(l.shard, fromWriters):
-		if l.awaitsWindow = true; w.writer != l {
-			w.writers.push(queuedLog{l, l.shard.now})
+		if w.writer == l {
+			w.writerWaits = true
+		} else {
+			w.awaitWindow(l)
 		}
 		return false
 	}
