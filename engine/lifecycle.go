@@ -59,6 +59,7 @@ const (
 	listOpen
 	listLoading
 	listDeleting
+	listTrim
 	listRotation
 	listCount
 )
@@ -87,6 +88,7 @@ var listRules = [listCount]listRule{
 	listOpen:        {name: "open"},
 	listLoading:     {name: "loading"},
 	listDeleting:    {name: "deleting"},
+	listTrim:        {name: "trim"},
 	listRotation:    {name: "rotation of file checks"},
 }
 
@@ -108,6 +110,7 @@ func (s *shard) initLists() {
 		listOpen:        &s.logs,
 		listLoading:     &s.loads.logs,
 		listDeleting:    &s.deleting,
+		listTrim:        &s.journal.trim.logs,
 		listRotation:    &s.fileCheck.rotation,
 	}
 	for id := noList + 1; id < listCount; id++ {

@@ -382,9 +382,6 @@ func (s *shard) letGo(l *Log) {
 	s.traces.sequence = s.journal.sequence
 	s.detach(l)
 	s.leaveLists(l)
-	if i := slices.Index(s.journal.trim.logs, l); i >= 0 {
-		s.journal.trim.logs[i] = nil
-	}
 	s.reads.shut(l)
 	l.invalidateCold()
 	s.counters.corruptRanges.Add(-l.corruptRangesCounted)

@@ -31,7 +31,7 @@ type trimmer struct {
 	notUntil time.Duration // after a failure
 	sayFrom  time.Duration // when a failure may be said again
 	age      timer
-	logs     []*Log // that the running trim waits for; nil in place of those that have left the shard
+	logs     logList // that the running trim waits for
 }
 
 // expire only makes the shard turn: the oldest frame is old now.
@@ -99,30 +99,28 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	}
 	i := sort.Search(len(q.live), func(i int) bool { return q.live[i].position >= position })
 	below := q.liveFrom + uint64(i)
-	var logs []*Log
+	logs := &q.trim.logs
+	defer logs.clear()
 	for l := range s.logs.all {
 		if l.entries.count > 0 && l.entries.front().sequence < below {
-			logs = append(logs, l)
+			logs.push(l)
 			q.pace.demand(l, l.journaled.offset)
 		}
 	}
-	q.trim.logs = logs
-	defer func() { q.trim.logs = nil }()
-	at := 0 // those before it are done
-	err := j.until(func() bool {
-		for at < len(logs) && (logs[at] == nil || logs[at].completed.offset >= logs[at].back.due || logs[at].usable() != nil) {
-			at++
+	for l := range logs.all {
+		err := j.until(func() bool {
+			done := !s.holds(l) || l.completed.offset >= l.back.due || l.usable() != nil
+			return done || s.err != nil || s.short != nil
+		})
+		if err != nil {
+			return err
 		}
-		return at == len(logs) || s.err != nil || s.short != nil
-	})
-	if err != nil {
-		return err
 	}
 	if s.short != nil {
 		return s.short
 	}
-	for _, l := range logs {
-		if l != nil && l.failed != nil && l.closed == nil && s.err == nil {
+	for l := range logs.all {
+		if l.failed != nil && l.closed == nil && s.err == nil {
 			// What is read back has to be there first.
 			err := j.until(func() bool {
 				q.flushNow() // nothing else may ask for the fsync of a relaxed log's frames
@@ -145,10 +143,8 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 		return s.err
 	}
 	if s.faults.trimBeforeSync.on() {
-		for _, l := range logs {
-			if l != nil {
-				l.flushedTo(l.completed)
-			}
+		for l := range logs.all {
+			l.flushedTo(l.completed)
 		}
 	} else if err := s.syncEverything(j); err != nil {
 		return err
