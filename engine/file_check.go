@@ -40,7 +40,7 @@ const (
 // fileCheck is a shard's state for these checks.
 type fileCheck struct {
 	timer    timer
-	queue    []*Log  // take appends and are due
+	queue    logList // take appends and are due; they stay during their Stat
 	draining bool    // the queue's job runs
 	rotating bool    // the rotation's job runs
 	rotation logList // the rotation has not reached them yet
@@ -56,7 +56,6 @@ type fileCheck struct {
 // logFileCheck is a log's state for these checks.
 type logFileCheck struct {
 	at        time.Duration // when its last check ended, or it was opened
-	queued    bool          // it is in the queue, or in the queue's Stat
 	verifying bool          // a job verifies a suspicion
 	awaited   bool          // its frontiers stand still until a check ends
 }
@@ -97,10 +96,7 @@ func (c *fileCheck) beforeAppend(l *Log) {
 	if interval == 0 || age < interval && !c.remote {
 		return
 	}
-	if !l.fileCheck.queued {
-		l.fileCheck.queued = true
-		c.queue = append(c.queue, l)
-	}
+	c.queue.push(l)
 	if age >= trustedIntervals*interval || c.remote {
 		l.fileCheck.awaited = true
 		c.drain(s)
@@ -109,33 +105,33 @@ func (c *fileCheck) beforeAppend(l *Log) {
 
 // drain starts the queue's job. It goes on during a shutdown, which waits for the frontiers.
 func (c *fileCheck) drain(s *shard) {
-	if c.draining || len(c.queue) == 0 {
+	if c.draining || c.queue.count == 0 {
 		return
 	}
 	c.draining = true
 	s.start("check files in use", func(j *job) {
 		defer func() { c.draining = false }()
-		for len(c.queue) > 0 && !j.abandoned {
-			logs := c.takeQueued(s)
+		for c.queue.count > 0 && !j.abandoned {
+			logs := c.nextQueued()
 			checkLogs(j, logs, (*Log).unsealed)
 			for _, l := range logs {
 				if s.holds(l) {
-					l.fileCheck.queued = false
+					c.queue.remove(l)
 				}
 			}
 		}
 	})
 }
 
-// takeQueued returns the queue's logs for the next Stat.
-func (c *fileCheck) takeQueued(s *shard) (logs []*Log) {
-	for files := 0; len(c.queue) > 0 && files < statFiles; {
-		l := c.queue[0]
-		c.queue[0], c.queue = nil, c.queue[1:]
-		if s.holds(l) {
-			logs = append(logs, l)
-			files += len(l.unsealed()) + 1
+// nextQueued returns the queue's logs for the next Stat.
+func (c *fileCheck) nextQueued() (logs []*Log) {
+	files := 0
+	for l := range c.queue.all {
+		if files >= statFiles {
+			break
 		}
+		logs = append(logs, l)
+		files += len(l.unsealed()) + 1
 	}
 	return logs
 }

@@ -56,6 +56,7 @@ const (
 	listBackWaiting
 	listDelayed
 	listStarved
+	listFileCheck
 	listOpen
 	listLoading
 	listDeleting
@@ -85,6 +86,7 @@ var listRules = [listCount]listRule{
 	listBackWaiting: {name: "write-back waiting", awaited: forMove},
 	listDelayed:     {name: "delayed by staging", awaited: forMove},
 	listStarved:     {name: "starved"},
+	listFileCheck:   {name: "file check"},
 	listOpen:        {name: "open"},
 	listLoading:     {name: "loading"},
 	listDeleting:    {name: "deleting"},
@@ -107,6 +109,7 @@ func (s *shard) initLists() {
 		listBackWaiting: &s.journal.pace.waiting,
 		listDelayed:     &s.stage.delayed,
 		listStarved:     &s.starved,
+		listFileCheck:   &s.fileCheck.queue,
 		listOpen:        &s.logs,
 		listLoading:     &s.loads.logs,
 		listDeleting:    &s.deleting,
