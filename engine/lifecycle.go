@@ -62,6 +62,7 @@ const (
 	listDeleting
 	listTrim
 	listRotation
+	listRetention
 	listCount
 )
 
@@ -92,6 +93,7 @@ var listRules = [listCount]listRule{
 	listDeleting:    {name: "deleting"},
 	listTrim:        {name: "trim"},
 	listRotation:    {name: "rotation of file checks"},
+	listRetention:   {name: "retention"},
 }
 
 // initLists registers the shard's lists.
@@ -115,6 +117,7 @@ func (s *shard) initLists() {
 		listDeleting:    &s.deleting,
 		listTrim:        &s.journal.trim.logs,
 		listRotation:    &s.fileCheck.rotation,
+		listRetention:   &s.checkpointer.due.logs,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id

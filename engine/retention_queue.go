@@ -22,8 +22,7 @@ const (
 
 // retentionQueue paces a shard's rolls and deletions by time.
 type retentionQueue struct {
-	logs   deque[*Log]
-	queued map[*Log]bool // not a field of the log, which may have moved to another shard
+	logs   logList
 	freeAt time.Duration // when the work admitted so far has had its pauses
 	timer  timer
 }
@@ -38,13 +37,9 @@ func (q *retentionQueue) admit(l *Log) bool {
 		return false
 	}
 	if q.logs.count == 0 {
-		q.queued = make(map[*Log]bool)
 		s.timers.set(&q.timer, s.now+q.pause(s), q)
 	}
-	if !q.queued[l] {
-		q.queued[l] = true
-		q.logs.push(l)
-	}
+	q.logs.push(l)
 	return false
 }
 
@@ -65,7 +60,7 @@ func (q *retentionQueue) pause(s *shard) time.Duration {
 func (q *retentionQueue) expire(s *shard) {
 	for q.logs.count > 0 && q.take(s) {
 		l := q.logs.pop()
-		if delete(q.queued, l); s.names[l.id] == l && !s.closing {
+		if !s.closing {
 			l.startRetention()
 		}
 	}
