@@ -63,6 +63,7 @@ const (
 	listTrim
 	listRotation
 	listRetention
+	listRewrite
 	listCount
 )
 
@@ -94,6 +95,7 @@ var listRules = [listCount]listRule{
 	listTrim:        {name: "trim"},
 	listRotation:    {name: "rotation of file checks"},
 	listRetention:   {name: "retention"},
+	listRewrite:     {name: "rewrite of trimmed segments"},
 }
 
 // initLists registers the shard's lists.
@@ -118,6 +120,7 @@ func (s *shard) initLists() {
 		listTrim:        &s.journal.trim.logs,
 		listRotation:    &s.fileCheck.rotation,
 		listRetention:   &s.checkpointer.due.logs,
+		listRewrite:     &s.checkpointer.rewrites.logs,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id

@@ -26,7 +26,7 @@ func (l *Log) retentionDue() bool {
 	}
 	l.followClock()
 	r := l.retainPlan()
-	return r.Count(l.complete()) > 0 || l.rollDue(r) || !l.trimmed.queued && l.rewriteDue()
+	return r.Count(l.complete()) > 0 || l.rollDue(r) || !l.in(listRewrite) && l.rewriteDue()
 }
 
 // rollDue reports whether the active segment must be rolled because of its age, or because its records are
@@ -112,7 +112,7 @@ func (l *Log) runRetention(j *job) error {
 	for l.usable() == nil && !l.truncation.active {
 		n := l.retainPlan().Count(l.complete())
 		if n == 0 {
-			if !l.trimmed.queued && l.rewriteDue() {
+			if !l.in(listRewrite) && l.rewriteDue() {
 				l.shard.checkpointer.rewrites.add(l)
 			}
 			return short

@@ -386,7 +386,6 @@ func (s *shard) letGo(l *Log) {
 	l.invalidateCold()
 	s.counters.corruptRanges.Add(-l.corruptRangesCounted)
 	l.scrubbed = 0
-	l.trimmed.queued = false
 	l.fileCheck = logFileCheck{at: l.fileCheck.at}
 }
 

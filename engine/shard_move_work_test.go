@@ -80,12 +80,14 @@ func TestMovedLogLeavesTheRewriteQueue(t *testing.T) {
 	l, q := r.open[0], &r.step.shards[0].checkpointer.rewrites
 	q.running = true // for another log
 	q.add(l)
-	if r.move(l, 1); l.trimmed.queued {
+	if r.move(l, 1); l.in(listRewrite) {
 		t.Error("the new shard cannot queue the log")
 	}
-	l.trimmed.queued, q.running = true, false
+	other := &l.shard.checkpointer.rewrites
+	other.running, q.running = true, false
+	other.add(l)
 	q.add(r.open[1])
-	if r.settle(); !l.trimmed.queued {
+	if r.settle(); !l.in(listRewrite) {
 		t.Error("the old shard has changed the log")
 	}
 }

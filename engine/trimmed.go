@@ -26,7 +26,6 @@ type logTrimmed struct {
 	segmentBytes int64 // see plan.Budget.SegmentBytes; 0 if unknown
 	found        mark  // the last result of trimmedEnd, which outlasts the segment's index
 	foundFor     int64 // the start offset then
-	queued       bool
 	retryAt      time.Duration
 }
 
@@ -110,13 +109,12 @@ func (l *Log) rewriteDue() bool {
 
 // rewriteQueue rewrites one segment of a shard at a time, which bounds the descriptors and the extra space.
 type rewriteQueue struct {
-	logs    deque[*Log]
+	logs    logList // the first one stays while it is rewritten
 	running bool
 }
 
 func (q *rewriteQueue) add(l *Log) {
 	s := l.shard
-	l.trimmed.queued = true
 	q.logs.push(l)
 	if q.running {
 		return
@@ -124,12 +122,12 @@ func (q *rewriteQueue) add(l *Log) {
 	q.running = true
 	s.startWork(stages.Deletion, "rewrite trimmed segments", func(j *job) {
 		for q.logs.count > 0 && !j.abandoned {
-			l := q.logs.pop()
+			l := q.logs.front()
 			if s.mayShrink(l) && !l.cleaning.running && l.rewriteDue() {
 				l.rewriteTrimmed(j)
 			}
-			if s.holds(l) { // otherwise it may belong to another goroutine
-				l.trimmed.queued = false
+			if q.logs.front() == l { // otherwise it has left the shard
+				q.logs.pop()
 			}
 		}
 		q.running = false
