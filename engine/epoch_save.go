@@ -13,18 +13,18 @@ const epochSavePause = 100 * time.Millisecond
 // epochSaver writes new leader epochs to the manifests in the background. That keeps the checkpoint small. Without
 // EnableEpochCheckpoints only the batches have them until then, outside their checksums.
 type epochSaver struct {
-	queue []LogID
+	queue logList
 	timer timer
 }
 
 // start queues the logs with unsaved epochs, unless the previous round is still running.
 func (e *epochSaver) start(s *shard) {
-	if len(e.queue) > 0 {
+	if e.queue.count > 0 {
 		return
 	}
 	for l := range s.logs.all {
 		if l.hasUnsavedEpochs() {
-			e.queue = append(e.queue, l.id)
+			e.queue.push(l)
 		}
 	}
 	e.schedule(s)
@@ -35,15 +35,15 @@ func (e *epochSaver) schedule(s *shard) {
 	if s.saturated() || s.stage.large() { // each save commits the metadata of all busy files, twice
 		pause *= 20
 	}
-	if len(e.queue) > 0 {
+	if e.queue.count > 0 {
 		s.timers.set(&e.timer, s.now+pause, e)
 	}
 }
 
 func (e *epochSaver) expire(s *shard) {
-	for len(e.queue) > 0 {
-		l := s.names[e.queue[0]]
-		if e.queue = e.queue[1:]; l != nil && s.owns(l) && l.sealed == nil && l.hasUnsavedEpochs() && l.lastEpochIsDurable() && !s.outOfSpace() {
+	for e.queue.count > 0 {
+		l := e.queue.pop()
+		if s.owns(l) && l.sealed == nil && l.hasUnsavedEpochs() && l.lastEpochIsDurable() && !s.outOfSpace() {
 			l.remember()
 			break
 		}

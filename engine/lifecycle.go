@@ -64,6 +64,7 @@ const (
 	listRotation
 	listRetention
 	listRewrite
+	listEpochSave
 	listCount
 )
 
@@ -96,6 +97,7 @@ var listRules = [listCount]listRule{
 	listRotation:    {name: "rotation of file checks"},
 	listRetention:   {name: "retention"},
 	listRewrite:     {name: "rewrite of trimmed segments"},
+	listEpochSave:   {name: "epoch save"},
 }
 
 // initLists registers the shard's lists.
@@ -121,6 +123,7 @@ func (s *shard) initLists() {
 		listRotation:    &s.fileCheck.rotation,
 		listRetention:   &s.checkpointer.due.logs,
 		listRewrite:     &s.checkpointer.rewrites.logs,
+		listEpochSave:   &s.checkpointer.epochs.queue,
 	}
 	for id := noList + 1; id < listCount; id++ {
 		s.lists[id].id = id
