@@ -224,8 +224,8 @@ func (s *shard) shrink(j *job, f *segmentFile, b plan.Budget, bytesMax int64) in
 	if j.abandoned || !s.mayShrink(l) {
 		return 0
 	}
-	l.jobs++
-	defer func() { l.jobs-- }()
+	l.hold(holdJob)
+	defer l.release(holdJob)
 	// Under metaLock the file keeps its name and stays in the log.
 	for _, lock := range [...]*jobLock{&l.metaLock, &l.space.resizing, &s.budget.shrinking} {
 		if lock.lock(j) != nil {
@@ -236,8 +236,8 @@ func (s *shard) shrink(j *job, f *segmentFile, b plan.Budget, bytesMax int64) in
 	if f.gone || f.excessBytes(b) == 0 || !slices.Contains(l.allFiles(), f) {
 		return 0
 	}
-	f.pins++ // it stays open, because a concurrent open would restore the old size in f.prepared
-	defer func() { f.pins-- }()
+	f.pin() // it stays open, because a concurrent open would restore the old size in f.prepared
+	defer f.unpin()
 	if s.files.openPinned(j, f) != nil || !s.mayShrink(l) {
 		return 0
 	}

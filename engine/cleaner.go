@@ -36,7 +36,6 @@ func isPreempted(err error) bool {
 type logCleaning struct {
 	cleaned  int64 // no key has two records below it
 	pass     uint32
-	running  bool
 	failed   error // why the last pass failed: it is tried again, and until then counted as uncleanable
 	failures int   // in a row
 	retryAt  time.Duration
@@ -116,7 +115,7 @@ func (c *cleaner) next() {
 		if c.noteBacklog(l, d) {
 			backlogged = append(backlogged, l)
 		}
-		if d.Reason == compact.None || l.cleaning.running || l.mayNotClean() != nil || l.cleaning.failed != nil && s.now < l.cleaning.retryAt {
+		if d.Reason == compact.None || l.held(holdRewrite) || l.mayNotClean() != nil || l.cleaning.failed != nil && s.now < l.cleaning.retryAt {
 			continue
 		}
 		if chosen == nil || urgency(d) > urgency(decided) {
@@ -146,13 +145,14 @@ func urgency(d compact.Decision) float64 {
 func (c *cleaner) start(l *Log, d compact.Decision) {
 	s := c.shard
 	p := &cleanPass{log: l, view: l.view(), config: l.config, decision: d}
-	c.running, c.pass, l.cleaning.running = true, p, true
-	l.jobs++
+	c.running, c.pass = true, p
+	l.hold(holdRewrite)
+	l.hold(holdJob)
 	s.startWork(stages.Compaction, "compact "+l.label, func(j *job) {
 		began := s.now
 		err := p.run(j)
-		l.jobs--
-		l.cleaning.running = false
+		l.release(holdJob)
+		l.release(holdRewrite)
 		c.running, c.pass = false, nil
 		s.counters.cleanNanos.Add(int64(s.now - began))
 		l.cleanEnded(p, err)
@@ -219,7 +219,7 @@ func (l *Log) rollOverdue() {
 func (l *Log) enterActive() {
 	w := &l.writes
 	if l.usable() != nil || l.flushed.segment == l.active || l.next.position > 0 || l.flushed.offset != l.next.offset ||
-		!l.active.named || w.count > 0 || w.ends.count > 0 {
+		!l.active.named || l.held(holdWrite) || w.ends.count > 0 {
 		return
 	}
 	l.completed, l.flushed = l.next, l.next

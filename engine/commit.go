@@ -101,7 +101,7 @@ func (l *Log) flushesItself() bool {
 
 // writingGroup reports whether the log's fsync waits for the rest of its direct writes.
 func (l *Log) writingGroup() bool {
-	writes := l.writes.count > 0 && l.unflushedBytes() < scheduler.OverlapBytes
+	writes := l.held(holdWrite) && l.unflushedBytes() < scheduler.OverlapBytes
 	begins := l.awaitsWindow() && l.unflushedBytes() <= plan.PieceBytes // with more, it may have to wait for all other writers
 	return l.path.Direct() && !l.config.relaxed() && (writes || begins)
 }
@@ -227,8 +227,8 @@ func (r *round) capture(l *Log) {
 
 // add pins f for the time of the round.
 func (r *round) add(f *segmentFile) {
-	f.pins++
-	f.log.filesInRounds++
+	f.pin()
+	f.log.hold(holdRound)
 	r.files = append(r.files, flushing{file: f, writes: f.writesDone})
 }
 
@@ -295,8 +295,8 @@ func (r *round) returned(s *shard) {
 	err := r.outcome(s)
 	for i := range r.files {
 		f := &r.files[i]
-		f.file.log.filesInRounds--
-		f.file.pins--
+		f.file.log.release(holdRound)
+		f.file.unpin()
 		if !f.file.overwrites() {
 			s.queue.policy.Synced()
 		}
@@ -429,8 +429,8 @@ type syncWait struct {
 func (s *shard) syncAll(j *job, f *segmentFile) error {
 	w := &syncWait{job: j, file: f}
 	s.commit.syncs = append(s.commit.syncs, w)
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	for !w.done {
 		if s.err != nil {
 			return fmt.Errorf("%w: %w", ErrPoisoned, s.err)

@@ -43,7 +43,7 @@ func (e *Engine) StartAdvance(l *Log, offset int64, done func(error)) {
 // for StartAdvance.
 func (e *Engine) StartRewind(l *Log, offset int64, done func(error)) {
 	e.startOnLog(l, done, func(j *job) error {
-		if err := j.until(func() bool { return !l.truncation.active && (offset >= l.highWatermark || !l.retaining) }); err != nil {
+		if err := j.until(func() bool { return !l.truncation.active && (offset >= l.highWatermark || !l.held(holdRetention)) }); err != nil {
 			return err
 		}
 		if offset < l.segments[0].BaseOffset {
@@ -86,9 +86,9 @@ func (e *Engine) startOnLog(l *Log, done func(error), f func(j *job) error) {
 		if err := l.usable(); err != nil {
 			return err
 		}
-		l.jobs++
+		l.hold(holdJob)
 		err := f(j)
-		l.jobs--
+		l.release(holdJob)
 		l.publishState()
 		return err
 	}}

@@ -200,8 +200,8 @@ func (l *Log) findCorruption(j *job, f *segmentFile, offset int64) error {
 	defer func(class scheduler.Class) { j.class = class }(j.class)
 	j.class = scheduler.Foreground // consumers and repairs may wait for the lock
 	v := l.viewOf(f)
-	l.jobs++ // no move while it waits for the lock
-	defer func() { l.jobs-- }()
+	l.hold(holdJob) // no move while it waits for the lock
+	defer l.release(holdJob)
 	if err := l.corruptionLock.lock(j); err != nil {
 		return unlessOvertaken(err)
 	}

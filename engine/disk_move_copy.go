@@ -311,7 +311,7 @@ func (m *dirMove) writeChunk(j *job, data []byte, position int64) error {
 func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 	l := m.log
 	j.shard.logger.Error("a log that is being moved has corrupt batches, which are copied as they are", "log", l.label, "file", f.path(), "offset", offset)
-	l.jobs++
+	l.hold(holdJob)
 	v := l.viewOf(f)
 	j.shard.start("check "+l.label, func(j *job) {
 		_ = j.within(v, func() error { // it logs and counts what it finds
@@ -323,7 +323,7 @@ func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 			l.findFurtherCorruption(j, f, offset, math.MaxInt64)
 			return nil
 		})
-		l.jobs--
+		l.release(holdJob)
 	})
 }
 

@@ -206,10 +206,10 @@ func (m *dirMove) enter(j *job, entry segment.CheckpointLog) error {
 func (m *dirMove) startFlush() {
 	l := m.log
 	m.flushing = true
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start("flush "+l.label, func(j *job) {
 		_ = l.waitFlushed(j, l.next.offset) // a failure becomes an obstacle
-		l.jobs--
+		l.release(holdJob)
 		m.flushing = false
 	})
 }

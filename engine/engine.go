@@ -276,9 +276,9 @@ func (e *Engine) onLog(ctx context.Context, id LogID, f func(j *job, l *Log) err
 		if l.closed != nil {
 			return l.closed
 		}
-		l.jobs++
+		l.hold(holdJob)
 		err := f(j, l)
-		l.jobs--
+		l.release(holdJob)
 		return err
 	})
 }

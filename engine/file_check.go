@@ -192,10 +192,10 @@ func checkLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) {
 // startVerifying starts the job that verifies a suspicion.
 func (l *Log) startVerifying() {
 	l.fileCheck.verifying = true
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start("verify the files of "+l.label, func(j *job) {
 		l.verifyFiles(j)
-		l.jobs--
+		l.release(holdJob)
 		l.fileCheck.verifying = false
 		if !j.abandoned && l.usable() == nil {
 			l.filesChecked()

@@ -21,7 +21,7 @@ import (
 // ErrJournalChanged is the cause of an ErrPoisoned after another program has removed, replaced or truncated the commit journal.
 var ErrJournalChanged = errors.New("engine: the commit journal is unusable")
 
-// verifyFiles checks the log's files while no job can change them, and reacts. The caller has counted j in l.jobs.
+// verifyFiles checks the log's files while no job can change them, and reacts. The caller has taken a holdJob for j.
 func (l *Log) verifyFiles(j *job) {
 	s := l.shard
 	if l.metaLock.lock(j) != nil {
@@ -121,9 +121,9 @@ func (s *shard) closeJournal(j *job) error {
 		if l.usable() != nil {
 			continue
 		}
-		l.jobs++
+		l.hold(holdJob)
 		err := l.waitFlushed(j, l.next.offset)
-		l.jobs--
+		l.release(holdJob)
 		if err != nil && l.usable() == nil {
 			return err
 		}

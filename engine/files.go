@@ -87,8 +87,8 @@ func (c *fileCache) openWith(j *job, f *segmentFile, flags disk.Flags) error {
 	}
 	f.log.failIfShortened(f, size)
 	f.prepared = max(f.prepared, size&^(disk.BlockBytes-1))
-	f.pins++ // who opens others meanwhile closes another one
-	defer func() { f.pins-- }()
+	f.pin() // who opens others meanwhile closes another one
+	defer f.unpin()
 	err = c.trim(j)
 	return cmp.Or(err, j.overtaken())
 }
@@ -145,7 +145,7 @@ func (c *fileCache) scan(found *fileScan, list *fileList, looks, keep int) {
 // isIdleSpace reports whether f is space for a later segment that no job is preparing. A roll opens it again.
 func (f *segmentFile) isIdleSpace() bool {
 	l := f.log
-	return !l.space.preparing && (f == l.coming || slices.Contains(l.spares, f))
+	return !l.held(holdPrepare) && (f == l.coming || slices.Contains(l.spares, f))
 }
 
 // awaitsWrites reports whether the tail has batches of f that are not submitted yet.

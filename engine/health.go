@@ -51,7 +51,7 @@ func (l *Log) recall() {
 	if len(l.memory.corruptRanges) == 0 || l.usable() != nil {
 		return
 	}
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start("recall "+l.label, func(j *job) {
 		for _, d := range l.memory.corruptRanges {
 			if err := l.retry(j, func() error { return l.lookAgain(j, d) }); isClosed(err) {
@@ -63,7 +63,7 @@ func (l *Log) recall() {
 		if l.memory.corruptRanges = nil; l.usable() == nil {
 			l.dropGuesses()
 		}
-		l.jobs--
+		l.release(holdJob)
 	})
 }
 

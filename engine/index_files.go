@@ -123,7 +123,7 @@ func (l *Log) startSave() {
 
 // runMeta starts a job on the log's side files.
 func (l *Log) runMeta(what string, run func(j *job) error, ended func()) {
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start(what+" "+l.label, func(j *job) {
 		err := l.metaLock.lock(j)
 		if err == nil {
@@ -132,7 +132,7 @@ func (l *Log) runMeta(what string, run func(j *job) error, ended func()) {
 			}
 			l.metaLock.unlock(l.shard)
 		}
-		l.jobs--
+		l.release(holdJob)
 		ended()
 		l.metaEnded(what, err)
 	})

@@ -205,8 +205,8 @@ func (j *job) do(op *disk.Operation) error {
 	}
 	if op.Kind == disk.Rename {
 		l := j.views[0].log
-		l.renaming++
-		defer func() { l.renaming-- }()
+		l.hold(holdRename)
+		defer l.release(holdRename)
 	}
 	err := j.complete(op)
 	if j.abandoned || op.Kind == disk.Open && err == nil {

@@ -16,7 +16,6 @@ import (
 // logJournal is what the journal keeps of a log.
 type logJournal struct {
 	journaled mark             // everything below is in a frame, or flushed in the segments
-	inFlight  int              // entries in frames that are not flushed
 	entries   deque[entryMark] // those that reach above S
 
 	// The run of entries that ends at journaled: where it begins, and how far it is
@@ -254,7 +253,7 @@ func (q *commitJournal) add(l *Log, light bool) bool {
 	q.shard.counters.journalAppends.Add(l.next.batches - l.journaled.batches)
 	q.shard.counters.journalAppendBytes.Add(pending)
 	l.journaled = l.next
-	l.inFlight++
+	l.hold(holdFrame)
 	l.entries.push(entryMark{end: l.next.offset, sequence: f.sequence})
 	f.flushBy = min(f.flushBy, l.flushBy())
 	f.entries = append(f.entries, framed{log: l, gen: l.gen, end: l.next.offset})
@@ -404,7 +403,7 @@ func (q *commitJournal) rewrite(w *frameWrite) bool {
 
 // entryDurable takes that an entry of the log is flushed.
 func (l *Log) entryDurable(e *framed) {
-	l.inFlight--
+	l.release(holdFrame)
 	if l.gen != e.gen || l.usable() != nil {
 		return
 	}
@@ -418,14 +417,14 @@ func (l *Log) entryDurable(e *framed) {
 	if len(l.flushWaiters) > 0 {
 		l.wakeFlushWaiters()
 	}
-	if l.inFlight == 0 && l.path == scheduler.Draining {
+	if !l.held(holdFrame) && l.path == scheduler.Draining {
 		l.wantWrites()
 	}
 }
 
 // outOfJournal says that no list, frame or entry of the shard's journal knows the log.
 func (l *Log) outOfJournal() bool {
-	return l.inFlight == 0 && l.path == scheduler.Journaling && l.entries.count == 0 &&
+	return !l.held(holdFrame) && l.path == scheduler.Journaling && l.entries.count == 0 &&
 		!l.in(listBackQueue) && !l.in(listBackDue) && !l.in(listBackWaiting) && !l.in(listDelayed)
 }
 

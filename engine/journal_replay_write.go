@@ -67,8 +67,8 @@ func (w *replayWriter) load(j *job, bytes int64) error {
 	if known := w.walker.lastBlock(w.file, w.position); known != nil {
 		copy(w.memory, known)
 	} else if w.position > w.start {
-		w.file.pins++
-		defer func() { w.file.pins-- }()
+		w.file.pin()
+		defer w.file.unpin()
 		if err := j.shard.files.open(j, w.file); err != nil {
 			return err
 		}
@@ -88,8 +88,8 @@ func (w *replayWriter) flush(j *job) error {
 		return nil
 	}
 	f := w.file
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	if err := j.shard.files.open(j, f); err != nil {
 		return err
 	}

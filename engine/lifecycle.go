@@ -242,7 +242,83 @@ func (q *logList) snapshot() []*Log {
 	return slices.AppendSeq(make([]*Log, 0, q.count), q.all)
 }
 
-//HOLDS
+// holdKind names a kind of work in flight on a log. The kinds of the append path come first.
+type holdKind uint8
+
+const (
+	holdWrite     holdKind = iota // a write to a segment
+	holdFrame                     // an entry in a journal frame that is not durable yet
+	holdRound                     // a file in an fsync round; both rounds can cover the same records, so all may be durable already
+	holdPin                       // a pin on one of its files, which is neither closed, reused nor removed meanwhile
+	holdJob                       // a job that works on the log, or is within a view of it
+	holdRename                    // a rename that a job began within a view
+	holdPrepare                   // the job that prepares space
+	holdRewrite                   // compaction, a repair or the rewrite of a trimmed segment
+	holdRetention                 // the job that rolls and deletes segments
+	holdRecycle                   // a job that recycles files which have left the log
+	holdCount
+)
+
+// holdRules gives the operations that wait for each kind of hold, in addition to a move, which waits for all.
+var holdRules = [holdCount]operations{
+	holdWrite:   forTruncation | forClose,
+	holdFrame:   forTruncation,            // a journal that has failed never finishes a frame, so a close cannot wait
+	holdRound:   forTruncation | forClose, // an fsync that ended after a truncation would report the old end as durable
+	holdPin:     forClose,
+	holdJob:     forClose,
+	holdRename:  forTruncation | forClose,
+	holdPrepare: forTruncation | forClose,
+	holdRewrite: forTruncation | forClose,
+	// Retention needs metaLock, and stops when it finds a truncation.
+	holdRetention: forClose,
+	// A truncation waits for recycling later, under metaLock, when no more can begin (forgetFreed).
+	holdRecycle: forClose,
+}
+
+func (l *Log) hold(kind holdKind)      { l.holds[kind]++ }
+func (l *Log) release(kind holdKind)   { l.holds[kind]-- }
+func (l *Log) held(kind holdKind) bool { return l.holds[kind] > 0 }
+
+// pin keeps the file open and in place until unpin.
+func (f *segmentFile) pin() {
+	f.pins++
+	f.log.hold(holdPin)
+}
+
+func (f *segmentFile) unpin() {
+	f.pins--
+	f.log.release(holdPin)
+}
+
+// busy reports whether the log has work in flight that op waits for. ownJobs is how many of holdJob are the caller's.
+func (l *Log) busy(op operations, ownJobs int32) bool {
+	for kind, count := range l.holds {
+		if holdKind(kind) == holdJob {
+			count -= ownJobs
+		}
+		if count > 0 && (forMove|holdRules[kind])&op != 0 {
+			return true
+		}
+	}
+	for id := noList + 1; id < listCount; id++ {
+		if l.in(id) && listRules[id].awaited&op != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// atRest reports whether the log can move: its segments have everything, durably, and nothing is in flight. It does not
+// wait for a checkpoint, because checkpoints can follow each other without a pause. A shutdown or a move that saves the log
+// counts no hold, which is why the lock and the waiters are asked too.
+func (l *Log) atRest() bool {
+	return l.usable() == nil && l.flushedAll() && !l.busy(forMove, 0) && !l.metaLock.held && len(l.flushWaiters) == 0
+}
+
+// drain waits until nothing uses the log's files and memory, except ownJobs.
+func (l *Log) drain(j *job, ownJobs int32) error {
+	return j.until(func() bool { return !l.busy(forClose, ownJobs) })
+}
 
 // attach makes l one of the shard's open logs.
 func (s *shard) attach(l *Log) {
@@ -341,6 +417,38 @@ func (s *shard) checkMember(q *logList, l *Log) error {
 	if (l.path == scheduler.Queued) != (l.in(listLight) || l.in(listHeavy)) {
 		return errors.New("the write path and the write queue disagree")
 	}
+	if slices.Min(l.holds[:]) < 0 {
+		return fmt.Errorf("a hold was released twice: %v", l.holds)
+	}
+	if q.id == listOpen {
+		if err := l.compareAnswers(); err != nil {
+			return err
+		}
+		if !s.closed && s.hasNothingInFlight() && slices.Max(l.holds[:]) > 0 && l.usable() == nil && !l.held(holdFrame) {
+			return fmt.Errorf("holds are left without a job or an operation: %v", l.holds)
+		}
+	}
 	//CHECKS
+	return nil
+}
+
+// hasNothingInFlight reports whether the shard has no job and no disk operation.
+func (s *shard) hasNothingInFlight() bool {
+	return !s.detached && s.disk.InFlight() == 0 && len(s.jobs) == s.jobsEnded
+}
+
+// compareAnswers checks the derived answers against the conditions that were written by hand.
+func (l *Log) compareAnswers() error {
+	quiesced := !l.held(holdWrite) && !l.held(holdFrame) && !l.held(holdRound) && !l.inWriteQueue() && !l.held(holdPrepare) &&
+		!l.held(holdRewrite) && !l.held(holdRename)
+	drained := !l.held(holdWrite) && !l.held(holdJob) && !l.pinned()
+	switch {
+	case l.atRest() != l.oldAtRest() && !l.shard.faults.moveUnflushed.on():
+		return fmt.Errorf("atRest differs: %v %v", l.holds, l.slots)
+	case quiesced == l.busy(forTruncation, 0):
+		return fmt.Errorf("quiesced differs: %v %v", l.holds, l.slots)
+	case drained == l.busy(forClose, 0):
+		return fmt.Errorf("drain differs: %v %v", l.holds, l.slots)
+	}
 	return nil
 }

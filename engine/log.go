@@ -54,8 +54,6 @@ type Log struct {
 	closed               error // why it is closed, or nil
 	sealed               error // why it takes no more appends while it closes, or nil
 	settled              bool  // nothing will be written any more: the checkpoint may say so
-	retaining            bool  // a retention job runs
-	recycling            int   // jobs that recycle files which have left the log
 	cleaning             logCleaning
 	timed                timedAppends
 	work                 logWork
@@ -112,18 +110,14 @@ type Log struct {
 	cached      logExtents
 	metaLock    jobLock // held by the job that changes files and manifest
 	meta        pair    // log.meta
-	jobs        int     // that work on this log: it is not given up before they end
 
+	// See lifecycle.go.
+	holds [holdCount]int32
 	slots [listCount]int32 // its index in each list of the shard, plus one; 0 if it is not there
-
-	renaming int // renames in flight that jobs began within a view
 
 	dirtyCounted int64  // of it in counters.dirtyBytes
 	flushWaiters []*job // resumed when flushed or durable rises
-	// filesInRounds counts its files in the fsync rounds in flight. Both rounds can cover the same records, so it can be
-	// above 0 when everything is durable.
-	filesInRounds int
-	settleTo      int64 // what lies below is flushed to the segments for its own sake: somebody waits for it
+	settleTo     int64  // what lies below is flushed to the segments for its own sake: somebody waits for it
 
 	replication logReplication
 }

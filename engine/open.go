@@ -53,11 +53,11 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	l.replica.SetMirroredBelow(l.config.MirroredBelow)
 	l.meta = pair{directory: l.directory, name: segment.ManifestName}
 	began := s.options.Monotonic()
-	l.jobs++
+	l.hold(holdJob)
 	s.loads.logs.push(l)
 	err := l.open(j, create)
 	s.loads.logs.remove(l)
-	l.jobs--
+	l.release(holdJob)
 	if err == nil && s.err != nil { // it has failed meanwhile
 		err = fmt.Errorf("%w: %w", ErrPoisoned, s.err)
 	}

@@ -45,7 +45,7 @@ func (l *Log) reserveBatch(batch record.Batch, roll bool) (bool, error) {
 	if !mayOverdraw {
 		return false, l.space.full
 	}
-	if !l.space.preparing { // otherwise the end of that job retries the append
+	if !l.held(holdPrepare) { // otherwise the end of that job retries the append
 		l.startOverdraft(claim)
 	}
 	return false, nil
@@ -53,12 +53,14 @@ func (l *Log) reserveBatch(batch record.Batch, roll bool) (bool, error) {
 
 func (l *Log) startOverdraft(claim plan.Claim) {
 	s, o := l.shard, &l.space.overdraft
-	l.space.preparing, o.claim = true, claim
-	l.jobs++
+	l.hold(holdPrepare)
+	o.claim = claim
+	l.hold(holdJob)
 	s.startWork(stages.Preallocation, "overdraw "+l.label, func(j *job) {
 		err := l.runOverdraft(j)
-		l.jobs--
-		l.space.preparing, o.claim = false, plan.NoClaim
+		l.release(holdJob)
+		l.release(holdPrepare)
+		o.claim = plan.NoClaim
 		if l.usable() != nil {
 			return
 		}

@@ -105,7 +105,7 @@ func TestOverdraftOfClosedLogSetsNoTimer(t *testing.T) {
 	r.log.shut(ErrClosed)
 	cleared := r.log.space.retry
 	r.log.space.resizing.unlock(r.log.shard)
-	if r.pass(time.Millisecond); r.log.space.preparing || r.log.space.retry != cleared {
+	if r.pass(time.Millisecond); r.log.held(holdPrepare) || r.log.space.retry != cleared {
 		t.Error("the overdraft has not ended, or has set the timer")
 	}
 }

@@ -261,7 +261,7 @@ func (r *overtakeRig) verify() {
 		r.await(r.step.Idle)
 	}
 	r.verifyIndexes()
-	r.await(func() bool { return r.step.Idle() && !r.log.cleaning.running })
+	r.await(func() bool { return r.step.Idle() && !r.log.held(holdRewrite) })
 	r.verifyFiles()
 	r.verifyRecords()
 	for line := range strings.Lines(r.problems.String()) {

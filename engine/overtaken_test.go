@@ -143,7 +143,7 @@ func (r *overtakeRig) compact() {
 	l := r.log
 	l.config.Compact = true
 	l.shard.cleaner.next()
-	r.await(func() bool { return !l.cleaning.running })
+	r.await(func() bool { return !l.held(holdRewrite) })
 }
 
 func (r *overtakeRig) discardAndPatch() {
@@ -156,7 +156,7 @@ func (r *overtakeRig) deleteBelow(offset int64) {
 	l := r.log
 	r.deletedBelow = max(r.deletedBelow, offset)
 	r.expectAnswerable(r.step.AdvanceStart(r.Context(), r.id, offset))
-	r.await(func() bool { return !l.retaining && l.recycling == 0 })
+	r.await(func() bool { return !l.held(holdRetention) && !l.held(holdRecycle) })
 }
 
 func (r *overtakeRig) moveToShard() {

@@ -224,8 +224,8 @@ func (w *coldWorker) readAgain(p *ReadPart) error {
 	if err := l.lends(x); err != nil {
 		return err
 	}
-	f.pins++ // the view is of the log alone, because f may have left it
-	defer func() { f.pins-- }()
+	f.pin() // the view is of the log alone, because f may have left it
+	defer f.unpin()
 	data := b.Bytes()[:plan.RoundUp(x.position+size-start)]
 	err = w.job.within(x.view, func() error {
 		if err := l.openToRead(w.job, f); err != nil {

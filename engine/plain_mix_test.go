@@ -148,7 +148,7 @@ func (m *plainMix) change() (after plainState, err error) {
 	turnsLeft := 1 << m.random.IntN(10)
 	m.note("wait, and then %d turns", turnsLeft)
 	for end := m.now + plan.QuietAfter + 5*time.Second; m.now < end && turnsLeft > 0 && err == nil; err = m.turn() {
-		if m.log.cleaning.running {
+		if m.log.held(holdRewrite) {
 			turnsLeft--
 		}
 	}

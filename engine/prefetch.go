@@ -51,6 +51,6 @@ const aheadLogsMin = 512
 func (l *Log) readAhead() int64 {
 	return l.published.next.Load() + l.config.SegmentBytes + int64(l.gen) + int64(l.epochLead) +
 		l.truncation.offset + int64(l.number) + l.durable + l.flushed.offset + l.completed.offset + l.next.offset + l.next.batches +
-		l.tail.size + l.writes.submitted.offset + int64(l.writes.count) + l.space.lookAt +
-		l.journaled.offset + l.entriesDurable + l.side.bytes + int64(l.jobs) + l.dirtyCounted
+		l.tail.size + l.writes.submitted.offset + int64(l.slots[listWritable]) + l.space.lookAt +
+		l.journaled.offset + l.entriesDurable + l.side.bytes + int64(l.holds[holdWrite]) + l.dirtyCounted
 }

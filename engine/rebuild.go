@@ -176,7 +176,7 @@ func (l *Log) scanFile(j *job, f *segmentFile) (scannedFile, error) {
 	}
 	w.release()
 	s.Bytes = end
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	return s, j.flush(f.file)
 }

@@ -508,8 +508,8 @@ func (r *recovery) settle(j *job) error {
 func (r *recovery) destroyLeftovers(j *job) error {
 	l := r.log
 	f := l.active
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	if err := l.shard.files.open(j, f); err != nil {
 		return err
 	}
@@ -569,8 +569,8 @@ func (l *Log) loadTail(j *job, w *walker) error {
 		l.keepBlock(known)
 		return nil
 	}
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	if err := l.shard.files.open(j, f); err != nil {
 		return err
 	}

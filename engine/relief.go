@@ -149,7 +149,7 @@ func (s *shard) releaseSpares() {
 	}
 	enough := !s.space.known || free-plan.PrepareStepMin >= s.space.min
 	for l := range s.logs.all {
-		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.truncation.active || l.space.preparing || l.space.resizing.held {
+		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.truncation.active || l.held(holdPrepare) || l.space.resizing.held {
 			continue
 		}
 		if idle := l.space.full == nil && s.since(l.active.appendedAt) > reliefPeriod; enough || idle {
@@ -161,7 +161,7 @@ func (s *shard) releaseSpares() {
 func (l *Log) releaseSpares() {
 	spares := l.spares
 	l.spares = nil
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start("release spares of "+l.label, func(j *job) {
 		var err error
 		for _, f := range spares {
@@ -170,7 +170,7 @@ func (l *Log) releaseSpares() {
 			}
 			j.shard.checkpointer.removeFile(l, f.path(), f.prepared, 0)
 		}
-		l.jobs--
+		l.release(holdJob)
 		l.metaEnded("removing a spare segment", err)
 	})
 }

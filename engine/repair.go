@@ -56,15 +56,16 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 			_ = w.until(func() bool { return !watching || r.stopped() != nil })
 			cancel()
 		})
-		if err = j.until(func() bool { return !l.cleaning.running }); err == nil {
+		if err = j.until(func() bool { return !l.held(holdRewrite) }); err == nil {
 			err = r.stopped()
 		}
 		var fork *forkedReplay
 		if err == nil {
-			l.cleaning.running = true // a truncation waits for this
+			l.hold(holdRewrite) // a truncation waits for this
 			result, err = work(r)
 			fork = r.replayAhead()
-			if l.cleaning.running = false; len(l.corruptRanges) == 0 {
+			l.release(holdRewrite)
+			if len(l.corruptRanges) == 0 {
 				l.cleaning.retryAt = 0
 			}
 		}

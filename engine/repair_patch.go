@@ -237,8 +237,8 @@ func (p *patcher) overwrite(d corruptRange, batches []byte) error {
 	if err := p.prepareLog(); err != nil {
 		return err
 	}
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	file, size, err := j.open(f.path(), 0) // the cached descriptor may be of a file that has lost its name
 	if err != nil {
 		return err

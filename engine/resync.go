@@ -36,8 +36,8 @@ func (r *recovery) resync(j *job, f *segmentFile) (ok bool, err error) {
 	if r.walker.file == f {
 		read = r.walker.view(from.position)
 	}
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	if dropped, err := r.dropOutdatedCheckpoint(j, f, from, read); dropped || err != nil {
 		return dropped, err // the scan resumes at the same place
 	}

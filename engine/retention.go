@@ -16,12 +16,12 @@ func (l *Log) startRetention() {
 	if !l.retentionDue() {
 		return
 	}
-	l.retaining = true
-	l.runMeta("retention", func(j *job) error { return l.runRetention(j) }, func() { l.retaining = false })
+	l.hold(holdRetention)
+	l.runMeta("retention", func(j *job) error { return l.runRetention(j) }, func() { l.release(holdRetention) })
 }
 
 func (l *Log) retentionDue() bool {
-	if l.usable() != nil || l.retaining || l.truncation.active || l.leaving {
+	if l.usable() != nil || l.held(holdRetention) || l.truncation.active || l.leaving {
 		return false
 	}
 	l.followClock()
@@ -163,8 +163,8 @@ func (l *Log) rollByTime(j *job) error {
 		}
 	}
 	coming := l.coming
-	coming.pins++
-	defer func() { coming.pins-- }()
+	coming.pin()
+	defer coming.unpin()
 	if err := l.shard.files.open(j, coming); err != nil {
 		return err
 	}
@@ -218,8 +218,8 @@ func (l *Log) deleteSegments(j *job, n int, start int64) error {
 // recycleAll starts the job that recycles files that left the log. It takes no
 // lock: it waits for readers, and the log must go on meanwhile.
 func (l *Log) recycleAll(gone []*segmentFile) {
-	l.jobs++
-	l.recycling++
+	l.hold(holdJob)
+	l.hold(holdRecycle)
 	l.shard.indexes.release(gone)
 	l.shard.checkpointer.freeing++
 	l.shard.startWork(stages.Deletion, "recycle "+l.label, func(j *job) {
@@ -229,8 +229,8 @@ func (l *Log) recycleAll(gone []*segmentFile) {
 				err = l.recycle(j, f)
 			}
 		}
-		l.jobs--
-		l.recycling--
+		l.release(holdJob)
+		l.release(holdRecycle)
 		j.shard.checkpointer.freeing--
 		l.metaEnded("recycling a segment", err)
 	})
@@ -349,13 +349,13 @@ func (l *Log) closeRemoved(j *job, f *segmentFile) error {
 	if f.pins == 0 {
 		return l.shard.files.close(j, f)
 	}
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start("close "+l.label, func(j *job) {
 		err := j.until(func() bool { return f.pins == 0 })
 		if err == nil {
 			err = l.shard.files.close(j, f)
 		}
-		l.jobs--
+		l.release(holdJob)
 		l.metaEnded("closing a segment", err)
 	})
 	return nil
@@ -451,11 +451,6 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	}
 	s.engine.assigned.forget(id, s.volume)
 	return nil
-}
-
-// drain waits until nothing works on the log any more but own jobs.
-func (l *Log) drain(j *job, own int) error {
-	return j.until(func() bool { return l.writes.count == 0 && l.jobs <= own && !l.pinned() })
 }
 
 func (l *Log) pinned() bool {

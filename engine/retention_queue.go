@@ -33,7 +33,7 @@ func (q *retentionQueue) admit(l *Log) bool {
 	if s.logs.count <= retentionBurst || q.logs.count == 0 && q.take(s) {
 		return true
 	}
-	if l.retaining { // it is having its turn
+	if l.held(holdRetention) { // it is having its turn
 		return false
 	}
 	if q.logs.count == 0 {

@@ -46,10 +46,10 @@ func (l *Log) nameSegments() {
 		return
 	}
 	l.side.naming = true
-	l.jobs++
+	l.hold(holdJob)
 	l.shard.start("name "+l.label, func(j *job) {
 		err := l.runNaming(j)
-		l.jobs--
+		l.release(holdJob)
 		l.side.naming = false
 		l.side.unnamed = nil
 		if isShortage(err) {
@@ -163,7 +163,7 @@ func (l *Log) prepareManifest(j *job) error {
 // givePrepared removes prepared space that nothing has been written to, and says
 // whether there was any.
 func (l *Log) givePrepared(j *job) bool {
-	if l.space.preparing {
+	if l.held(holdPrepare) {
 		return false
 	}
 	files := l.spares

@@ -247,12 +247,14 @@ func TestLogsThatMoveTogetherShareTheirCheckpoints(t *testing.T) {
 func TestAutomaticMoveLeavesABusyLogAlone(t *testing.T) {
 	r := newLoadRig(t, PlaceByLoad, 3)
 	from, to := r.step.shards[0], r.step.shards[1]
-	r.open[0].cleaning.running = true
+	r.open[0].hold(holdRewrite)
 	checks := 0
 	stays := func(l *Log) error {
 		if l == r.open[1] { // its pass begins after the move was announced
 			checks++
-			l.cleaning.running = checks > 1
+			if checks > 1 {
+				l.hold(holdRewrite)
+			}
 		}
 		return l.longWork()
 	}

@@ -72,7 +72,7 @@ func noObstacle(*Log) error { return nil }
 
 // longWork is the obstacle of automatic moves: work that a move would end, or that would hold up the log's requests.
 func (l *Log) longWork() error {
-	if l.cleaning.running || l.repair.lock.held || l.corruptionLock.held || l.retaining || l.recycling > 0 || l.truncation.active || l.space.full != nil {
+	if l.held(holdRewrite) || l.repair.lock.held || l.corruptionLock.held || l.held(holdRetention) || l.held(holdRecycle) || l.truncation.active || l.space.full != nil {
 		return fmt.Errorf("%w: %s", errLogBusy, l.label)
 	}
 	if s := l.shard; s.volume.pending(s.now) >= busyAfter { // reads need no disk, but would wait for the move's fsyncs
@@ -220,9 +220,9 @@ func (s *shard) moveAway(j *job, l *Log, to *shard, stays obstacle) error {
 	}
 	// Most of the work while the log goes on.
 	if !s.faults.moveUnflushed.on() {
-		l.jobs++
+		l.hold(holdJob)
 		err := l.saveAll(j)
-		l.jobs--
+		l.release(holdJob)
 		if err != nil {
 			return err
 		}
@@ -304,14 +304,14 @@ func (e *Engine) redirect(m *moving, from *shard, fence *call) {
 	})
 }
 
-// atRest says whether nothing of the log is under way on its shard any more: all is flushed to its
+// oldAtRest says whether nothing of the log is under way on its shard any more: all is flushed to its
 // segments, and no job, operation or list of the shard knows it. It does not wait for a checkpoint, because
 // checkpoints can follow each other without a pause.
-func (l *Log) atRest() bool {
+func (l *Log) oldAtRest() bool {
 	return l.usable() == nil && l.flushedAll() &&
-		l.writes.count == 0 && !l.in(listWritable) && !l.in(listUnflushed) && !l.in(listChanged) && !l.in(listRestated) &&
-		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 &&
-		l.inFlight == 0 && !l.inWriteQueue()
+		!l.held(holdWrite) && !l.in(listWritable) && !l.in(listUnflushed) && !l.in(listChanged) && !l.in(listRestated) &&
+		!l.held(holdJob) && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 &&
+		!l.held(holdFrame) && !l.inWriteQueue()
 }
 
 // flushedAll says that the segments have all of the log, durably, and that the journal's write-back

@@ -95,7 +95,7 @@ func TestMovedLogLeavesTheRewriteQueue(t *testing.T) {
 // Retention does not wait for the readers of a log that is leaving, so they would lose their connections.
 func TestAutomaticMoveWaitsForRetention(t *testing.T) {
 	r := newLoadRig(t, PlaceByLoad, 1)
-	r.open[0].retaining = true
+	r.open[0].hold(holdRetention)
 	if _, err := r.step.moveLogs(r.Context(), r.open, r.step.shards[0], r.step.shards[1], (*Log).longWork); !errors.Is(err, errLogBusy) {
 		t.Errorf("the move ended with %v", err)
 	}

@@ -31,7 +31,6 @@ type logSpace struct {
 	step      int64 // of the last reservation
 	rate      plan.WriteRate
 	rolledAt  int64 // size of the last complete segment; 0 before the first roll
-	preparing bool
 	needBytes int64 // of the append that waits, 0 when none does
 	needsRoll bool
 	full      error // ErrNoSpace, wrapped, while the disk has no room; else nil
@@ -90,7 +89,7 @@ func (l *Log) reserveFirstStep(j *job) error {
 
 // reserveAhead starts the next reservation before anybody waits for it.
 func (l *Log) reserveAhead() {
-	if l.next.position < l.space.lookAt || l.space.preparing || l.space.full != nil {
+	if l.next.position < l.space.lookAt || l.held(holdPrepare) || l.space.full != nil {
 		return
 	}
 	p := l.spaceState()
@@ -145,15 +144,15 @@ func (l *Log) spaceState() plan.Prepare {
 // prepare starts the job that reserves space, unless it runs or the log is being cut: nothing is appended then, and
 // the cut looks at what is prepared.
 func (l *Log) prepare() {
-	if l.space.preparing || l.truncation.active || l.usable() != nil {
+	if l.held(holdPrepare) || l.truncation.active || l.usable() != nil {
 		return
 	}
-	l.space.preparing = true
-	l.jobs++
+	l.hold(holdPrepare)
+	l.hold(holdJob)
 	l.shard.startWork(stages.Preallocation, "prepare "+l.label, func(j *job) {
 		err := l.runPrepare(j)
-		l.jobs--
-		l.space.preparing = false
+		l.release(holdJob)
+		l.release(holdPrepare)
 		l.prepared(err)
 	})
 }
@@ -369,8 +368,8 @@ const noLimit = 1<<63 - 1
 
 // extend reserves f up to the position to.
 func extend(j *job, f *segmentFile, to int64) error {
-	f.pins++ // it stays open while it is asked how much is free
-	defer func() { f.pins-- }()
+	f.pin() // it stays open while it is asked how much is free
+	defer f.unpin()
 	if err := f.log.space.resizing.lock(j); err != nil {
 		return err
 	}

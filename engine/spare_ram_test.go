@@ -208,7 +208,7 @@ func (r *spareRig) compact() int {
 	before := r.deviceBytes
 	r.log.config.Compact = true
 	r.log.shard.cleaner.next()
-	for r.log.cleaning.running {
+	for r.log.held(holdRewrite) {
 		r.pass(10 * time.Millisecond)
 	}
 	return r.deviceBytes - before

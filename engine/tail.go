@@ -180,7 +180,7 @@ func (t *logTail) cleaned(l *Log) {
 // ever be written. What readers may see and only the journal has stays in memory until the log
 // is closed (rule 13): it is no more than the ring had of it.
 func (t *logTail) settle(l *Log) {
-	if l.writes.count > 0 {
+	if l.held(holdWrite) {
 		return // the disk still reads from the chunks; wrote comes back here
 	}
 	l.writes.chunk = nil

@@ -128,7 +128,7 @@ func TestReadAheadFillsTheWindowOfASlowDevice(t *testing.T) {
 			if hits := r.metrics().ColdHitBytes; hits > r.log.next.total/8 {
 				t.Errorf("%d bytes of a first read count as cache hits", hits)
 			}
-			d.runUntil(r.rig, func() bool { return r.log.streams == nil && r.log.jobs == 0 })
+			d.runUntil(r.rig, func() bool { return r.log.streams == nil && !r.log.held(holdJob) })
 			if q := &r.log.shard.reads.cold.streams; q.held != 0 || q.loading != 0 || r.coldHeld() != 0 {
 				t.Errorf("%d bytes are still held and %d reserved", q.held, q.loading)
 			}

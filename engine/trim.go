@@ -124,7 +124,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 			// What is read back has to be there first.
 			err := j.until(func() bool {
 				q.flushNow() // nothing else may ask for the fsync of a relaxed log's frames
-				return l.inFlight == 0 || s.err != nil
+				return !l.held(holdFrame) || s.err != nil
 			})
 			if err != nil {
 				return err

@@ -123,7 +123,7 @@ func (q *rewriteQueue) add(l *Log) {
 	s.startWork(stages.Deletion, "rewrite trimmed segments", func(j *job) {
 		for q.logs.count > 0 && !j.abandoned {
 			l := q.logs.front()
-			if s.mayShrink(l) && !l.cleaning.running && l.rewriteDue() {
+			if s.mayShrink(l) && !l.held(holdRewrite) && l.rewriteDue() {
 				l.rewriteTrimmed(j)
 			}
 			if q.logs.front() == l { // otherwise it has left the shard
@@ -144,11 +144,11 @@ func (l *Log) rewriteTrimmed(j *job) {
 		return nil
 	}
 	j.urgent = func() bool { return p.stopped() != nil || s.spaceRunsOut() }
-	l.jobs++
-	l.cleaning.running = true // a truncation waits for this
+	l.hold(holdJob)
+	l.hold(holdRewrite) // a truncation waits for this
 	err := p.dropTrimmed()
-	l.cleaning.running = false
-	l.jobs--
+	l.release(holdRewrite)
+	l.release(holdJob)
 	if err != nil && !isClosed(err) && !isPreempted(err) {
 		l.trimmed.retryAt = s.now + noSpaceRetry
 		if !isShortage(err) {

@@ -117,11 +117,8 @@ func (l *Log) quiesced(j *job, change func() error) error {
 		return err
 	}
 	if err := j.until(func() bool {
-		l.shard.journal.flushNow() // a relaxed log's entry would wait for the clock
-		// An fsync that ended after the change would report the old end as durable.
-		isIdle := l.writes.count == 0 && l.inFlight == 0 && l.filesInRounds == 0 && !l.inWriteQueue() && !l.space.preparing && !l.cleaning.running &&
-			l.renaming == 0
-		return l.usable() != nil || isIdle // a journal that has failed finishes nothing
+		l.shard.journal.flushNow()                            // a relaxed log's entry would wait for the clock
+		return l.usable() != nil || !l.busy(forTruncation, 0) // a journal that has failed finishes nothing
 	}); err != nil {
 		return err
 	}
@@ -152,7 +149,7 @@ func (l *Log) quiesced(j *job, change func() error) error {
 // offsets come again, and a scan would take the older batches for what was appended. So do the names of segments: files
 // that still have theirs lose them first. REQUIRES: metaLock; nothing is being prepared.
 func (l *Log) forgetFreed(j *job) error {
-	if err := j.until(func() bool { return l.recycling == 0 || l.usable() != nil }); err != nil {
+	if err := j.until(func() bool { return !l.held(holdRecycle) || l.usable() != nil }); err != nil {
 		return err
 	}
 	if err := l.usable(); err != nil {
@@ -222,8 +219,8 @@ func (l *Log) truncateFiles(j *job) error {
 	if err := l.truncateSideState(j, end); err != nil {
 		return err
 	}
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	if err := l.shard.files.open(j, f); err != nil {
 		return err
 	}
@@ -301,8 +298,8 @@ func (l *Log) findTruncationPoint(j *job) (mark, error) {
 
 // runBelow returns an index of the batches of f that end below the offset cut, over ranges that are fenced. reason is why it ends before, nil when it does not.
 func (l *Log) runBelow(j *job, f *segmentFile, cut int64) (x *segment.Index, reason, err error) {
-	f.pins++
-	defer func() { f.pins-- }()
+	f.pin()
+	defer f.unpin()
 	var w walker
 	x = newIndex(f.BaseOffset)
 	known := f.index

@@ -68,8 +68,8 @@ func TestIndexRebuildFromBeforeATruncationQuarantinesNothing(t *testing.T) {
 	slow := d.AddFault(crash.Fault{Kind: disk.Read, Path: "*/*.log", Times: 1, Effect: crash.Hang})
 	results := make(chan error, 2)
 	l.shard.start("rebuild", func(j *job) {
-		f.pins++
-		defer func() { f.pins-- }()
+		f.pin()
+		defer f.unpin()
 		_, err := l.rebuildIndex(j, f)
 		results <- unlessOvertaken(err)
 	})

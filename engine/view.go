@@ -14,7 +14,7 @@ import (
 // further operation starts. job.park makes that check, so a new kind of wait has it too. Two kinds of operation are special:
 //
 //   - Close and Unlink always run, so that the job can clean up. A successful Open returns its descriptor for that reason.
-//   - A Rename cannot be taken back, so a truncation or reset waits for it (Log.renaming).
+//   - A Rename cannot be taken back, so a truncation or reset waits for it (holdRename).
 //
 // Recycling, the deletion of a log and moves wait until within has returned. State that outlives a wait, such as a
 // read-ahead stream or a compaction pass, keeps a view and asks it. Work that is still needed afterwards runs in Log.retry.
@@ -64,9 +64,9 @@ type jobView struct {
 // within runs work under the view v, and keeps the log on the shard and the segment's file in place meanwhile. It returns
 // errOvertaken if v or an enclosing view is overtaken before or during work. REQUIRES: the log is on the job's shard.
 func (j *job) within(v view, work func() error) error {
-	v.log.jobs++
+	v.log.hold(holdJob)
 	if v.file != nil {
-		v.file.pins++
+		v.file.pin()
 	}
 	j.views = append(j.views, jobView{view: v})
 	defer j.leaveView()
@@ -85,9 +85,9 @@ func (j *job) leaveView() {
 	v := j.views[last]
 	j.views[last] = jobView{}
 	j.views = j.views[:last]
-	v.log.jobs--
+	v.log.release(holdJob)
 	if v.file != nil {
-		v.file.pins--
+		v.file.unpin()
 	}
 }
 
@@ -104,7 +104,7 @@ func (j *job) overtaken() error {
 }
 
 // retry runs work within a view of the log, once no truncation is under way, and again whenever it is overtaken.
-// REQUIRES: j is counted in l.jobs, and is within no view.
+// REQUIRES: j holds the log, and is within no view.
 func (l *Log) retry(j *job, work func() error) error {
 	for {
 		if err := l.awaitTruncation(j); err != nil {

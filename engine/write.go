@@ -25,9 +25,8 @@ type logWrites struct {
 	first     *write // in flight, oldest first
 	last      *write
 	open      *write // last, while submitWrites adds pieces to it
-	count     int
-	tailBlock bool // a write of the block that is not full is in flight: nothing else starts
-	limited   bool // the next one waits for a checkpoint with a higher limit
+	tailBlock bool   // a write of the block that is not full is in flight: nothing else starts
+	limited   bool   // the next one waits for a checkpoint with a higher limit
 
 	// unrecorded: the log is new and no checkpoint lists it. Writes that bypass the journal wait
 	// for one, so that a lost directory is never mistaken for a log that was not created yet.
@@ -108,11 +107,11 @@ const logWritesMax = 32
 func (l *Log) submitWrites() {
 	w := &l.writes
 	w.limited = false
-	idle := w.count == 0
+	idle := !l.held(holdWrite)
 	light := !l.backs() && l.light(0)
 	granted := int64(0) // what is left of the last admission
 	defer l.issueOpen()
-	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock.on()) {
+	for l.failed == nil && l.closed == nil && w.chunk != nil && l.holds[holdWrite] < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock.on()) {
 		full, tail, ok := l.mayWrite(idle)
 		if !ok {
 			return
@@ -204,8 +203,8 @@ func (l *Log) openWrite(f *segmentFile, from int64) *write {
 		q.last.next = w
 	}
 	q.last, q.open = w, w
-	q.count++
-	f.pins++
+	l.hold(holdWrite)
+	f.pin()
 	return w
 }
 
@@ -265,7 +264,7 @@ func (l *Log) wrote(w *write) {
 	}
 	err := w.op.Err
 	w.done = true
-	w.segment.pins--
+	w.segment.unpin()
 	if w.private != nil {
 		l.writes.tailBlock = false
 	}
@@ -329,7 +328,7 @@ func (l *Log) popWrites(failed error) {
 		if q.first == nil {
 			q.last = nil
 		}
-		q.count--
+		l.release(holdWrite)
 		if failed == nil && w.op.Err == nil && l.failed == nil && w.boundary.offset > l.completed.offset {
 			l.completed = w.boundary
 			l.noteDirty()

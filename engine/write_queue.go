@@ -140,7 +140,7 @@ func (l *Log) decide(hasTurn bool) (next scheduler.State, pending int64) {
 		pending = l.pending()
 	}
 	return scheduler.Decide(scheduler.Log{
-		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.inFlight > 0 && !s.faults.directInFlight.on(),
+		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.held(holdFrame) && !s.faults.directInFlight.on(),
 		Relaxed: l.config.relaxed(), Staged: l.mayDelay(), Overwrite: pending > 0 && l.active.overwrites(), Serial: l.serial,
 		Deferred: l.defersCheckpoint(),
 	}, s.queue.policy.Conditions(s.journal.frameBytes, s.short != nil && !s.journal.hasRoom(false))), pending
@@ -188,8 +188,8 @@ func (l *Log) enter(next scheduler.State, pending int64) {
 
 // leaveDirect lets the log use the journal again once all of its direct writes are fsynced (rule 3).
 func (l *Log) leaveDirect() {
-	early := l.shard.faults.leaveDirectEarly.on() && l.writes.count == 0 // bytes in flight would send the log direct again, without end
-	unsynced := l.writes.count > 0 || l.flushed.offset < l.completed.offset
+	early := l.shard.faults.leaveDirectEarly.on() && !l.held(holdWrite) // bytes in flight would send the log direct again, without end
+	unsynced := l.held(holdWrite) || l.flushed.offset < l.completed.offset
 	if l.path != scheduler.Syncing || l.awaitsWindow() || unsynced && !early {
 		return
 	}
