@@ -164,7 +164,7 @@ func (j *job) extendFile(directory, name string, size int64) error {
 // the checkpoint entry and the spill obsolete.
 func (r *recovery) acceptEnd(j *job) error {
 	l, s := r.log, r.log.shard
-	l.truncation = truncation{active: true, offset: l.next.offset}
+	l.startTruncation(truncation{offset: l.next.offset})
 	for _, later := range r.manifest.Segments[len(l.segments):] {
 		f := l.newFile(later.Name(segment.LogSuffix))
 		f.Summary = later

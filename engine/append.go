@@ -59,8 +59,8 @@ func (l *Log) tryAppend(a *Append) bool {
 		l.refuse(a, err)
 		return true
 	}
-	if l.sealed != nil {
-		l.refuse(a, l.sealed)
+	if l.closing() {
+		l.refuse(a, l.closeCause)
 		return true
 	}
 	if series := a.group.Series; series != nil && series.broken != nil {
@@ -177,7 +177,7 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	if l.shard.device.blocked {
 		return false, l.noSpace(errDiskStalled)
 	}
-	if l.truncation.active || l.leaving || !l.shard.fileCheck.admits(l) {
+	if l.truncating() || l.moving() || !l.shard.fileCheck.admits(l) {
 		l.lacks = stages.LogChange
 		return false, nil
 	}

@@ -138,7 +138,7 @@ func TestBlockedShardIgnoresRolesThatEndNoLeadership(t *testing.T) {
 	for name, l := range map[string]*Log{
 		"still following": {replication: logReplication{role: follower, wanted: follower, pending: true}},
 		"already taken":   {replication: logReplication{role: isolated, wanted: isolated}},
-		"closed":          {replication: logReplication{wanted: follower, pending: true}, closed: ErrClosed},
+		"closed":          {replication: logReplication{wanted: follower, pending: true}, phase: phaseClosed, closeCause: ErrClosed},
 	} {
 		s := &shard{volume: new(volume)}
 		s.initLists()

@@ -151,7 +151,7 @@ func TestInterruptedTruncationNeedsNoJournal(t *testing.T) {
 	all := r.fill(2, 100)
 	err := r.step.onLog(t.Context(), r.id, func(j *job, l *Log) error {
 		err := l.waitFlushed(j, l.next.offset)
-		l.truncation = truncation{active: true, recorded: true, offset: 2}
+		l.startTruncation(truncation{recorded: true, offset: 2})
 		return errors.Join(err, l.writeManifest(j))
 	})
 	if err != nil {
@@ -176,7 +176,7 @@ func TestFinishedTruncationLeavesNoUnprovenFlag(t *testing.T) {
 	r.checkpointWithoutEpochs()
 	err := r.step.onLog(t.Context(), r.id, func(j *job, l *Log) error {
 		err := l.waitFlushed(j, l.next.offset)
-		l.truncation = truncation{active: true, recorded: true, offset: 2}
+		l.startTruncation(truncation{recorded: true, offset: 2})
 		return errors.Join(err, l.writeManifest(j))
 	})
 	if err != nil {

@@ -112,16 +112,11 @@ func (f *segmentFile) excessBytes(b plan.Budget) int64 {
 	return excess
 }
 
-// mayShrink reports whether l is still the shard's, and its files may be truncated now.
-func (s *shard) mayShrink(l *Log) bool {
-	return s.names[l.id] == l && !s.closing && l.usable() == nil && !l.leaving && !l.truncation.active
-}
-
 // excessFiles returns the files that hold more than b allows.
 func (s *shard) excessFiles(b plan.Budget) (files []*segmentFile) {
 	for l := range s.logs.all {
 		for f := range l.reservingFiles {
-			if f.excessBytes(b) > 0 && s.mayShrink(l) {
+			if f.excessBytes(b) > 0 && s.mayMaintain(l) {
 				files = append(files, f)
 			}
 		}
@@ -221,7 +216,7 @@ func (s *shard) awaitShards(j *job, run func(*job)) error {
 // shrink gives back up to bytesMax of the excess of f, and returns how much. A failure costs only the space.
 func (s *shard) shrink(j *job, f *segmentFile, b plan.Budget, bytesMax int64) int64 {
 	l := f.log
-	if j.abandoned || !s.mayShrink(l) {
+	if j.abandoned || !s.mayMaintain(l) {
 		return 0
 	}
 	l.hold(holdJob)
@@ -238,7 +233,7 @@ func (s *shard) shrink(j *job, f *segmentFile, b plan.Budget, bytesMax int64) in
 	}
 	f.pin() // it stays open, because a concurrent open would restore the old size in f.prepared
 	defer f.unpin()
-	if s.files.openPinned(j, f) != nil || !s.mayShrink(l) {
+	if s.files.openPinned(j, f) != nil || !s.mayMaintain(l) {
 		return 0
 	}
 	bytes := min(f.excessBytes(b), bytesMax)

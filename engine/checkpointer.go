@@ -523,7 +523,7 @@ func (k *checkpointer) awaitCheckpoints(j *job, count int64) error {
 // truncated in steps, so that commits never wait behind one long discard.
 func (k *checkpointer) unlinkSlowly(j *job, path string, bytes int64, owner *Log) error {
 	for ; bytes > removeStep && !j.shard.outOfSpace(); bytes -= removeStep {
-		if owner != nil && j.shard.names[owner.id] != owner {
+		if owner != nil && !j.shard.holds(owner) {
 			break // a reopened log may use the name again
 		}
 		if j.do(&disk.Operation{Kind: disk.Shrink, Path: path, Length: bytes - removeStep}) != nil {

@@ -194,7 +194,7 @@ func (l *Log) cleanEnded(p *cleanPass, err error) {
 
 // mayNotClean says what stands in the way of compaction, or nil.
 func (l *Log) mayNotClean() error {
-	if l.usable() != nil || l.sealed != nil || l.truncation.active || l.leaving || l.shard.closing || !l.config.Compact || !l.shard.owns(l) ||
+	if !l.steady() || l.shard.closing || !l.config.Compact || !l.shard.owns(l) ||
 		l.shard.holdsCompaction() || l.repair.lock.held || l.cleaning.held.Load() {
 		return errCleanStopped
 	}

@@ -86,7 +86,7 @@ func (s *shard) close(j *job) error {
 // closeError returns why shutdown has not saved a log that was usable when it began, or nil.
 func (l *Log) closeError() error {
 	switch {
-	case l.closed != nil: // deleted meanwhile
+	case l.closed(): // deleted meanwhile
 	case l.failed != nil:
 		return fmt.Errorf("engine: close %s: %w", l.label, l.failed)
 	case l.config.relaxed() && l.durable < l.written:
@@ -102,8 +102,8 @@ const settleWorkers = 64
 // refuseAppends is the begin of the end of a log.
 func (l *Log) refuseAppends() {
 	if l.usable() == nil {
-		l.sealed = fmt.Errorf("%w: %s", ErrClosed, l.label)
-		l.refuseWaiting(l.sealed)
+		l.closeWith(beginClose, ErrClosed)
+		l.refuseWaiting(l.closeCause)
 	}
 }
 

@@ -55,7 +55,7 @@ type coldCache struct {
 // find returns the extent that holds offset, or nil.
 func (c *coldCache) find(l *Log, offset int64) *extent {
 	i := l.cached.after(offset)
-	if i == len(l.cached.sorted) || l.truncation.active {
+	if i == len(l.cached.sorted) || l.truncating() {
 		return nil
 	}
 	x := l.cached.sorted[i]

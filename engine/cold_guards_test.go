@@ -73,10 +73,10 @@ func TestColdCacheMissesDuringTruncationAndSwap(t *testing.T) {
 	r, _, _ := restedRig(t, 40, nil)
 	r.scan(1 << 20)
 	l, cache := r.log, &r.log.shard.reads.cold.cache
-	if l.truncation.active = true; cache.find(l, 0) != nil {
+	if l.startTruncation(truncation{}); cache.find(l, 0) != nil {
 		t.Error("a hit during a truncation")
 	}
-	if l.truncation.active = false; cache.find(l, 0) == nil {
+	if l.stopTruncation(); cache.find(l, 0) == nil {
 		t.Fatal("nothing is cached")
 	}
 	replacement := l.newFile("compacted")

@@ -77,7 +77,7 @@ func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 		size.bytes += int64(l.config.IndexIntervalBytes)
 	}
 	want := coldBuffer(size.bytes)
-	if j.shard.owns(l) && l.closed == nil && !l.passed(p.Offset) { // a small segment must not take a large buffer into the cache
+	if j.shard.owns(l) && !l.closed() && !l.passed(p.Offset) { // a small segment must not take a large buffer into the cache
 		want = min(want, plan.RoundUp(l.segmentOf(p.Offset).Bytes))
 	}
 	for doubts := 0; ; {

@@ -143,7 +143,7 @@ func (l *Log) prefersJournal() bool {
 
 // wantsFlush says whether a log's completed batches should be durable now.
 func (l *Log) wantsFlush() bool {
-	if l.failed != nil || l.closed != nil || !l.flushesItself() {
+	if l.usable() != nil || !l.flushesItself() {
 		return false
 	}
 	if l.writingGroup() {
@@ -208,7 +208,7 @@ func (l *Log) unflushedFiles() int {
 // capture notes what the round that is about to be submitted covers of l. Files that
 // another round is flushing are flushed again: which of them ends first is open.
 func (r *round) capture(l *Log) {
-	if l.failed != nil || l.closed != nil || l.completed.offset <= l.flushed.offset {
+	if l.usable() != nil || l.completed.offset <= l.flushed.offset {
 		return
 	}
 	before := len(r.files)
@@ -336,7 +336,7 @@ func (r *round) returned(s *shard) {
 // keepWanting drops the logs that have nothing left to flush.
 func (c *commit) keepWanting(s *shard) {
 	for l := range c.logs.all {
-		if l.completed.offset > l.flushed.offset && l.failed == nil && l.closed == nil && l.flushesItself() {
+		if l.completed.offset > l.flushed.offset && l.usable() == nil && l.flushesItself() {
 			l.flushInTime() // what came during the flush has nobody else who asks
 			continue
 		}
@@ -444,7 +444,7 @@ func (s *shard) syncAll(j *job, f *segmentFile) error {
 
 // flushedTo takes that everything below to is durable in the segments.
 func (l *Log) flushedTo(to mark) {
-	if l.failed != nil || l.closed != nil || to.offset <= l.flushed.offset {
+	if l.usable() != nil || to.offset <= l.flushed.offset {
 		return
 	}
 	l.flushed = to

@@ -43,7 +43,7 @@ func (e *Engine) StartAdvance(l *Log, offset int64, done func(error)) {
 // for StartAdvance.
 func (e *Engine) StartRewind(l *Log, offset int64, done func(error)) {
 	e.startOnLog(l, done, func(j *job) error {
-		if err := j.until(func() bool { return !l.truncation.active && (offset >= l.highWatermark || !l.held(holdRetention)) }); err != nil {
+		if err := j.until(func() bool { return !l.truncating() && (offset >= l.highWatermark || !l.held(holdRetention)) }); err != nil {
 			return err
 		}
 		if offset < l.segments[0].BaseOffset {
@@ -77,7 +77,7 @@ func (e *Engine) startOnLog(l *Log, done func(error), f func(j *job) error) {
 		if !j.shard.owns(l) {
 			return errMoved
 		}
-		if j.shard.names[l.id] != l {
+		if !j.shard.holds(l) {
 			return fmt.Errorf("%w: %s", ErrUnknownLog, l.label)
 		}
 		if j.shard.closing {

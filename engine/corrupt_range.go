@@ -79,7 +79,7 @@ func (l *Log) quarantineError(f *segmentFile, from, to mark, reason error) error
 // noteCorruptRanges counts the ranges that are fenced now.
 func (l *Log) noteCorruptRanges() {
 	n := int64(len(l.corruptRanges))
-	if l.closed != nil {
+	if l.closed() {
 		n = 0
 	}
 	if n > 0 || l.corruptRangesCounted > 0 {
@@ -137,8 +137,8 @@ func (l *Log) openToRead(j *job, f *segmentFile) error {
 	switch {
 	case err == nil:
 		return nil
-	case l.closed != nil:
-		return l.closed
+	case l.closed():
+		return l.closeCause
 	}
 	return unreadable(f, 0, err) // for want of a descriptor, say: who reads may try again
 }

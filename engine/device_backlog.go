@@ -32,5 +32,5 @@ func (b *backlogWatch) tick(s *shard) time.Duration {
 
 func (b *backlogWatch) waits(s *shard) bool {
 	l := b.log
-	return l != nil && s.names[l.id] == l && s.owns(l) && l.usable() == nil && max(l.written, l.durable) < min(b.end, l.next.offset)
+	return l != nil && s.holds(l) && s.owns(l) && l.usable() == nil && max(l.written, l.durable) < min(b.end, l.next.offset)
 }

@@ -78,7 +78,7 @@ func (m *dirMove) remaining() (bytes int64) {
 // copyRound brings the target up to what the segments hold now. The files are synced, their directory is not.
 func (m *dirMove) copyRound(j *job) error {
 	l := m.log
-	if err := m.await(j, moveStall, func() bool { return !l.truncation.active }); err != nil {
+	if err := m.await(j, moveStall, func() bool { return !l.truncating() }); err != nil {
 		return err
 	}
 	// A busy log soon replaces its snapshots and its last indexes. On a slow disk, they would cost each round seconds.

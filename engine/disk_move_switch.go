@@ -28,7 +28,7 @@ func (m *dirMove) trySwitch(j *job, limit time.Duration) (switched bool, err err
 	// The shard expects the log as if it came from elsewhere, and so holds every request for it, in order.
 	m.held = &moving{log: l, to: s}
 	s.expect(m.held)
-	l.leaving = true
+	l.transition(beginMove)
 	l.paused.Store(true)
 	s.timers.set(&m.timer, s.now+limit, m)
 	defer m.resume()
@@ -63,8 +63,11 @@ func (m *dirMove) resume() {
 	l.paused.Store(false)
 	if m.detached {
 		s.counters.waiting.Add(-l.waiting.length()) // adopt counts them again
-	} else if l.leaving = false; !s.closing {
-		l.retryWaiting()
+	} else {
+		l.transition(endMove)
+		if !s.closing {
+			l.retryWaiting()
+		}
 	}
 	m.held, m.detached = nil, false
 	s.arrived(held)

@@ -273,8 +273,8 @@ func (e *Engine) onLog(ctx context.Context, id LogID, f func(j *job, l *Log) err
 		if !ok {
 			return fmt.Errorf("%w: %s", ErrUnknownLog, id)
 		}
-		if l.closed != nil {
-			return l.closed
+		if l.closed() {
+			return l.closeCause
 		}
 		l.hold(holdJob)
 		err := f(j, l)

@@ -43,7 +43,7 @@ func (e *epochSaver) schedule(s *shard) {
 func (e *epochSaver) expire(s *shard) {
 	for e.queue.count > 0 {
 		l := e.queue.pop()
-		if s.owns(l) && l.sealed == nil && l.hasUnsavedEpochs() && l.lastEpochIsDurable() && !s.outOfSpace() {
+		if s.owns(l) && !s.closing && l.hasUnsavedEpochs() && l.lastEpochIsDurable() && !s.outOfSpace() {
 			l.remember()
 			break
 		}

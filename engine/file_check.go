@@ -171,9 +171,6 @@ func (c *fileCheck) takeNext(s *shard) (logs []*Log) {
 
 func (l *Log) allSegments() []*segmentFile { return l.segments }
 
-// holds reports whether l is open on this shard. Otherwise it may belong to another goroutine.
-func (s *shard) holds(l *Log) bool { return s.names[l.id] == l }
-
 // checkLogs checks the manifest and some segments of each log, or leaves the result to a job that verifies a suspicion.
 func checkLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) {
 	s := j.shard

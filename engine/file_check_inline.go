@@ -56,7 +56,7 @@ func (s *shard) findChange(directory, name string, inode uint64, bytesMin int64)
 // findChange returns what another program has done to an unsealed segment. It ignores what the log itself may be changing.
 func (f *segmentFile) findChange() error {
 	l := f.log
-	if !f.isOpen || !f.renamed || f.Sealed || f.gone || l.usable() != nil || l.truncation.active {
+	if !f.isOpen || !f.renamed || f.Sealed || f.gone || l.usable() != nil || l.truncating() {
 		return nil
 	}
 	bytesMin := f.prepared

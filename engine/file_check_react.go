@@ -49,7 +49,7 @@ func (l *Log) verifyFiles(j *job) {
 			_ = l.noteCorruptRange(f, f.begin(), f.end(), record.ErrShort)
 		}
 	}
-	if l.meta.needsRewrite(j, found.manifest, found.manifestVersion) && l.usable() == nil && !l.truncation.active {
+	if l.meta.needsRewrite(j, found.manifest, found.manifestVersion) && l.usable() == nil && !l.truncating() {
 		l.metaEnded("rewriting log.meta", l.writeManifest(j))
 	}
 }

@@ -93,7 +93,7 @@ func (c *fileCache) reduceBelow(j *job, limit int) error {
 
 // maySync reports whether a round may include f. Recovery fsyncs its own files.
 func (s *shard) maySync(f *segmentFile) bool {
-	return s.names[f.log.id] == f.log && f.log.usable() == nil
+	return s.holds(f.log) && f.log.usable() == nil
 }
 
 // canSync reports whether syncFiles would make a file closable.

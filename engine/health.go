@@ -20,7 +20,7 @@ type storedHealth struct {
 
 // remember writes down what is known now. A full disk makes it wait; one that cannot write log.meta fails the log, as with any other change.
 func (l *Log) remember() {
-	if l.memory.writing || l.usable() != nil || l.opening() || l.truncation.active || l.leaving || l.shard.closing {
+	if l.memory.writing || !l.steady() || l.opening() || l.shard.closing {
 		return
 	}
 	l.memory.writing = true

@@ -153,7 +153,7 @@ func spacingFor(logs []*Log, bytesMax int64) (spacing, bytes int64) {
 // start offset, below which corruption is not tracked. A log whose ranges are being determined is left alone.
 func (c *indexCache) thin(f *segmentFile, spacing int64, newest int) bool {
 	l, before := f.log, f.indexBytes
-	if before == 0 || f.gone || l.opening() || l.truncation.active || l.corruptionLock.held {
+	if before == 0 || f.gone || l.opening() || l.truncating() || l.corruptionLock.held {
 		return false
 	}
 	pinned := []int64{l.startDurable, l.start}

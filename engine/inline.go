@@ -197,7 +197,7 @@ func (e *Engine) CachedBatch(l *Log, offset int64) (record.Batch, *buffer.Buffer
 // the shard from waking, and for corrupt ones. REQUIRES: hosting.mu is locked, and the shard is lent.
 func (l *Log) loadFromSpareRAM(offset int64) (memory *buffer.Buffer, at int64) {
 	s, f := l.shard, l.segmentOf(offset)
-	if f.index == nil || l.truncation.active {
+	if f.index == nil || l.truncating() {
 		return nil, 0
 	}
 	start, first := f.index.Find(offset)

@@ -154,6 +154,9 @@ func (q *logList) add(l *Log) {
 	if q.id == noList {
 		panic("engine: a list of logs is missing from initLists")
 	}
+	if l.phase == phaseRetired { // a late completion has nothing left to do for it
+		return
+	}
 	if len(q.slots) == cap(q.slots) && q.count <= len(q.slots)/2 {
 		q.closeGaps()
 	}
@@ -364,18 +367,140 @@ func (s *shard) clearTimers(l *Log) {
 func (s *shard) retire(l *Log) {
 	s.leaveLists(l)
 	l.releaseStored(l.next.offset)
+	l.transition(retireLog)
 }
 
 // dropLists empties all lists of a shard that has ended or lost its disk. Nothing is published any more.
 func (s *shard) dropLists() {
 	for _, list := range s.lists[noList+1:] {
 		for list.count > 0 {
-			list.pop()
+			list.pop().transition(retireLog)
 		}
 	}
 }
 
-//STATE
+// logPhase is the state of a log on its shard:
+//
+//	open ◀──▶ moving      a move to another shard or disk: appends wait
+//	  │         │
+//	  ├─────────┴─▶ closing      shutdown: appends are rejected, and the log is saved
+//	  ▼               │
+//	closed ◀──────────┘      every request is rejected; work in flight ends
+//	  │
+//	  ▼
+//	retired      in no list, and cannot enter one
+//
+// A truncation makes appends wait too. A move or a close can begin during a truncation and then waits for it, so each
+// state but the last has a twin for that time. Whether a log is poisoned is independent of its state (Log.failed).
+type logPhase uint8
+
+const (
+	phaseOpen logPhase = iota
+	phaseTruncating
+	phaseMoving
+	phaseMovingTruncating
+	phaseClosing
+	phaseClosingTruncating
+	phaseClosed
+	phaseClosedTruncating
+	phaseRetired
+	phaseCount
+)
+
+// logEvent is what changes a log's state.
+type logEvent uint8
+
+const (
+	beginTruncation logEvent = iota
+	endTruncation
+	beginMove
+	endMove // the log has arrived, or stays
+	beginClose
+	endClose
+	retireLog
+	eventCount
+)
+
+// transitions gives the state after an event. An event that a state does not list leaves it unchanged: for example, a
+// move that ends after shutdown has begun does not open the log again.
+var transitions = [phaseCount]map[logEvent]logPhase{
+	phaseOpen:              {beginTruncation: phaseTruncating, beginMove: phaseMoving, beginClose: phaseClosing, endClose: phaseClosed},
+	phaseTruncating:        {endTruncation: phaseOpen, beginMove: phaseMovingTruncating, beginClose: phaseClosingTruncating, endClose: phaseClosedTruncating},
+	phaseMoving:            {beginTruncation: phaseMovingTruncating, endMove: phaseOpen, beginClose: phaseClosing, endClose: phaseClosed},
+	phaseMovingTruncating:  {endTruncation: phaseMoving, endMove: phaseTruncating, beginClose: phaseClosingTruncating, endClose: phaseClosedTruncating},
+	phaseClosing:           {beginTruncation: phaseClosingTruncating, endClose: phaseClosed},
+	phaseClosingTruncating: {endTruncation: phaseClosing, endClose: phaseClosedTruncating},
+	phaseClosed:            {beginTruncation: phaseClosedTruncating, retireLog: phaseRetired},
+	phaseClosedTruncating:  {endTruncation: phaseClosed, retireLog: phaseRetired},
+	phaseRetired:           {},
+}
+
+func (l *Log) transition(event logEvent) {
+	if next, ok := transitions[l.phase][event]; ok {
+		l.phase = next
+	}
+}
+
+// closeWith is transition for beginClose and endClose. Requests are rejected with cause from now on.
+func (l *Log) closeWith(event logEvent, cause error) {
+	l.transition(event)
+	l.closeCause = fmt.Errorf("%w: %s", cause, l.label)
+}
+
+func (l *Log) moving() bool  { return l.phase == phaseMoving || l.phase == phaseMovingTruncating }
+func (l *Log) closing() bool { return l.phase == phaseClosing || l.phase == phaseClosingTruncating }
+func (l *Log) closed() bool  { return l.phase >= phaseClosed }
+
+func (l *Log) truncating() bool {
+	const phases = 1<<phaseTruncating | 1<<phaseMovingTruncating | 1<<phaseClosingTruncating | 1<<phaseClosedTruncating
+	return phases&(uint(1)<<l.phase) != 0
+}
+
+// startTruncation makes appends wait until stopTruncation.
+func (l *Log) startTruncation(t truncation) {
+	l.truncation = t
+	l.transition(beginTruncation)
+}
+
+func (l *Log) stopTruncation() {
+	l.truncation = truncation{}
+	l.transition(endTruncation)
+}
+
+// These are the answers to "may I touch this log":
+//
+//	shard.holds     may this thread use the log's fields?
+//	shard.owns      do the log's requests come to this shard?
+//	Log.usable      does it accept appends and changes?
+//	Log.steady      may background work change its files?
+//
+// holds and owns may be asked about any log, the others only about one that the shard has. A reader asks its view
+// instead (view.go).
+
+// holds reports whether l is open on this shard. Otherwise it may belong to another goroutine.
+func (s *shard) holds(l *Log) bool { return s.names[l.id] == l }
+
+// owns reports whether l lives here and no move has redirected or paused its requests. Otherwise the caller may read only
+// its published offsets.
+func (s *shard) owns(l *Log) bool {
+	return len(s.engine.shards) == 1 || (int(l.home.Load()) == s.number && int(l.holder.Load()) == s.number && !l.paused.Load())
+}
+
+// usable returns why the log is closed or poisoned, or nil.
+func (l *Log) usable() error {
+	if l.closed() {
+		return l.closeCause
+	}
+	return l.failed
+}
+
+// steady reports whether the log is usable, and neither moving nor being truncated.
+func (l *Log) steady() bool {
+	return l.failed == nil && (l.phase == phaseOpen || l.phase == phaseClosing)
+}
+
+// mayMaintain reports whether background work that a shutdown should not wait for may begin or continue on l.
+func (s *shard) mayMaintain(l *Log) bool { return s.holds(l) && !s.closing && l.steady() }
 
 // CheckLogs returns an error if a shard breaks an invariant of the logs' lifecycle. Tests call it between turns.
 func (s *Stepper) CheckLogs() error {
@@ -428,7 +553,9 @@ func (s *shard) checkMember(q *logList, l *Log) error {
 			return fmt.Errorf("holds are left without a job or an operation: %v", l.holds)
 		}
 	}
-	//CHECKS
+	if l.phase == phaseRetired {
+		return errors.New("the log is retired")
+	}
 	return nil
 }
 

@@ -51,8 +51,8 @@ type Log struct {
 	epochs               []segment.Epoch
 	epochLead            int32 // the highest epoch given by Lead since the log was opened; -1 before
 	failed               error // why it is poisoned, or nil; the first error stays
-	closed               error // why it is closed, or nil
-	sealed               error // why it takes no more appends while it closes, or nil
+	phase                logPhase
+	closeCause           error // why it is closing or closed, or nil
 	settled              bool  // nothing will be written any more: the checkpoint may say so
 	cleaning             logCleaning
 	timed                timedAppends
@@ -69,7 +69,6 @@ type Log struct {
 	scrubbed             uint64      // the pass of its shard's scrubber that has looked at it
 	truncation           truncation  // the truncation under way
 	beforeTruncation     *durableEnd // set while the device may have the end from before a truncation or reset, or the new one
-	leaving              bool        // it is about to live on another shard: appends wait
 
 	// Segments, ascending; the last is active. prepared space for the next one
 	// is coming, and spares are freed segments that become coming ones.
@@ -279,7 +278,7 @@ func (l *Log) firstUnnamed() *segmentFile {
 // reportFrontiers tells the replica and then the readers.
 func (l *Log) reportFrontiers() {
 	l.noteStoredAppends()
-	if l.closed == nil && l.failed == nil {
+	if l.usable() == nil {
 		l.step(Event{Kind: EventAdvanced})
 	}
 	l.publish()
@@ -345,7 +344,7 @@ func (l *Log) raiseHighWatermark(offset int64) {
 // fail poisons the log: the first error wins, no append is accepted any more,
 // readers keep what they may see (rule 13).
 func (l *Log) fail(cause error) {
-	if l.failed != nil || l.closed != nil {
+	if l.usable() != nil {
 		return
 	}
 	l.failed = fmt.Errorf("%w: %s: %w", ErrPoisoned, l.label, cause)
@@ -364,16 +363,16 @@ func (l *Log) fail(cause error) {
 // shut closes the log: everything parked is answered with err. Its files are
 // the caller's.
 func (l *Log) shut(err error) {
-	if l.closed != nil {
+	if l.closed() {
 		return
 	}
-	l.closed = fmt.Errorf("%w: %s", err, l.label)
+	l.closeWith(endClose, err)
 	l.noteDirty()
 	l.noteCorruptRanges()
 	l.unstage(l.next.offset)
-	l.refuseWaiting(l.closed)
+	l.refuseWaiting(l.closeCause)
 	if l.replica != nil {
-		l.step(Event{Kind: EventClosing, Err: l.closed})
+		l.step(Event{Kind: EventClosing, Err: l.closeCause})
 	}
 	l.wakeFlushWaiters()
 	l.shard.reads.shut(l)
@@ -384,14 +383,6 @@ func (l *Log) shut(err error) {
 	if l.failed != nil {
 		l.shard.counters.poisoned.Add(-1)
 	}
-}
-
-// usable returns why the log takes no appends and no changes, or nil.
-func (l *Log) usable() error {
-	if l.closed != nil {
-		return l.closed
-	}
-	return l.failed
 }
 
 // since returns the monotonic time that passed since at.

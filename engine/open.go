@@ -72,7 +72,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	}
 	if err != nil {
 		s.openedBefore[l.id] = true
-		l.closed = fmt.Errorf("%w: %s", ErrClosed, l.label)
+		l.closeWith(endClose, ErrClosed)
 		l.giveUp(j)
 		s.retire(l)
 		_ = l.replica.Restore(nil) // frees what it has loaded, because it gets no EventClosing

@@ -122,7 +122,7 @@ func (r *overtakeRig) recheck() {
 	l.noteCorruptRanges()
 	l.recall()
 	r.await(func() bool { return l.memory.corruptRanges == nil })
-	if l.closed == nil && !f.gone && f.revision == cuts && l.corruptionAt(overtakeDamaged) == nil {
+	if !l.closed() && !f.gone && f.revision == cuts && l.corruptionAt(overtakeDamaged) == nil {
 		r.Error("the corrupt batch has been forgotten")
 	}
 }

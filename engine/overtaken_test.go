@@ -170,7 +170,7 @@ func (r *overtakeRig) moveToDisk() {
 	l := r.log
 	r.must(r.step.MoveToDisk(r.id, 1))
 	r.await(func() bool { return len(r.step.mover.running) == 0 })
-	if l.closed == nil && l.Disk() != 1 {
+	if !l.closed() && l.Disk() != 1 {
 		r.Fatal("the log has not moved")
 	}
 }

@@ -257,8 +257,8 @@ func (w *coldWorker) readAgain(p *ReadPart) error {
 // lends returns why a piece of an earlier answer cannot be read again, or nil.
 func (l *Log) lends(x *piece) error {
 	switch {
-	case l.closed != nil:
-		return l.closed
+	case l.closed():
+		return l.closeCause
 	case x.view.overtaken() || x.file.revoked:
 		return fmt.Errorf("%w: offset %d of %s was truncated or deleted", errGivenUp, x.offset, l.label)
 	}

@@ -15,7 +15,7 @@ func (r *recovery) beginReplay(j *job) {
 	l := r.log
 	slices.Sort(r.snapshots)
 	last := len(r.snapshots) - 1
-	if l.truncation.active || last >= 0 && (!r.hasCheckpoint || r.snapshots[last] > r.checkpoint.Durable) {
+	if l.truncating() || last >= 0 && (!r.hasCheckpoint || r.snapshots[last] > r.checkpoint.Durable) {
 		return
 	}
 	r.restoredFrom = l.segments[0].BaseOffset

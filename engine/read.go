@@ -197,8 +197,8 @@ func (r *readers) shut(l *Log) {
 // readable says whether there is something to read at the part's offset, or why there never will be.
 func (p *ReadPart) readable() (bool, error) {
 	l := p.Log
-	if l.closed != nil {
-		return false, l.closed
+	if l.closed() {
+		return false, l.closeCause
 	}
 	if p.Offset < l.startDurable || p.Offset > l.next.offset {
 		return false, fmt.Errorf("%w: %d of %s, which has [%d, %d)", ErrOffsetOutOfRange, p.Offset, l.label, l.startDurable, l.next.offset)

@@ -206,7 +206,7 @@ func (g *leg) send(here *shard) {
 	for i := range g.read.Parts {
 		l := g.read.Parts[i].Log
 		moved = moved || int(l.home.Load()) != s.number
-		local = local && s.names[l.id] == l // the notice of its arrival may still be in the inbox
+		local = local && s.holds(l) // the notice of its arrival may still be in the inbox
 	}
 	sent := !moved && !local && s.inbox.send(message{read: &g.read})
 	routes.RUnlock()

@@ -78,7 +78,7 @@ func (x *joined) wait() {
 func (g *leg) count() {
 	x, s := g.joined, g.shard
 	for _, i := range g.parts {
-		if p := &x.read.Parts[i]; s.names[p.Log.id] == p.Log {
+		if p := &x.read.Parts[i]; s.holds(p.Log) {
 			x.recount(s, p)
 		} else {
 			x.interrupt(s) // the log is deleted or moving: gathering handles both

@@ -80,7 +80,7 @@ func (q *streams) planFetch(read *Read, room int64) {
 	following, returning := max(room, nextFetchBytesMin, shard.queue.policy.TransferDepth(read.class())), false
 	for i := c.part; i < len(read.Parts); i++ {
 		p := &read.Parts[i]
-		if !shard.owns(p.Log) || p.Offset >= p.Log.coldEnd() || p.Log.truncation.active {
+		if !shard.owns(p.Log) || p.Offset >= p.Log.coldEnd() || p.Log.truncating() {
 			continue
 		}
 		if readable, _ := p.readable(); !readable {

@@ -47,7 +47,7 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 		l.setEnd(mark{segment: last, position: last.Bytes, offset: last.NextOffset})
 	}
 	l.takeEpochs(r.epochs, max(l.next.offset, l.truncation.offset)) // the scan ends at damage below a cut, which does not
-	if l.truncation.active {
+	if l.truncating() {
 		if err := r.resumeTruncation(j); err != nil {
 			return err
 		}
@@ -278,7 +278,7 @@ func (r *recovery) scan(j *job) error {
 		f.Bytes, f.NextOffset = position, f.index.NextOffset
 		f.MaxTimestamp, f.MaxTimestampOffset = f.index.MaxTimestamp, f.index.MaxTimestampOffset
 	}
-	if end.segment.Sealed && !l.truncation.active {
+	if end.segment.Sealed && !l.truncating() {
 		return r.afterSealed(end)
 	}
 	l.setEnd(end)

@@ -149,7 +149,7 @@ func (s *shard) releaseSpares() {
 	}
 	enough := !s.space.known || free-plan.PrepareStepMin >= s.space.min
 	for l := range s.logs.all {
-		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.truncation.active || l.held(holdPrepare) || l.space.resizing.held {
+		if len(l.spares) == 0 || !l.steady() || l.held(holdPrepare) || l.space.resizing.held {
 			continue
 		}
 		if idle := l.space.full == nil && s.since(l.active.appendedAt) > reliefPeriod; enough || idle {

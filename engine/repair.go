@@ -46,7 +46,7 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 		context.AfterFunc(ctx, func() { s.inbox.send(message{}) })
 		r := &repair{cleanPass{log: l, job: j, view: l.view()}, ctx}
 		r.mayNotRepair = func() error {
-			if ctx.Err() != nil || l.sealed != nil || l.leaving || s.closing || l.usable() != nil || !s.owns(l) {
+			if ctx.Err() != nil || l.moving() || s.closing || l.usable() != nil || !s.owns(l) {
 				return errCleanStopped
 			}
 			return nil

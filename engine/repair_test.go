@@ -408,7 +408,7 @@ func (r forkingReplica) Fork() Replica      { return forkingReplica{new(aloneRep
 func (r forkingReplica) Adopt(fork Replica) { r.batches = fork.(forkingReplica).batches }
 
 func (r forkingReplica) Replay(batch record.Batch) {
-	if r.aloneReplica.Replay(batch); r.log.truncation.active {
+	if r.aloneReplica.Replay(batch); r.log.truncating() {
 		*r.held++
 	} else if batch.BaseOffset() == 100 {
 		p := new(produced)

@@ -73,7 +73,7 @@ func (j *job) restoreState(replica Replica, snapshot []byte) error {
 
 // sweep takes one step of Replica.Sweep.
 func (l *Log) sweep() (freed int) {
-	if !l.truncation.active {
+	if !l.truncating() {
 		freed = l.replica.Sweep(l.shard.expiryMillis())
 		l.noteSwept(freed)
 	}

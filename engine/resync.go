@@ -27,7 +27,7 @@ func (r *recovery) scanFrom(j *job, f *segmentFile, position int64) (int64, erro
 // A merge of the journal notes no damage: opening the log comes to it again, and finds a checkpoint that vouches for all of it.
 func (r *recovery) resync(j *job, f *segmentFile) (ok bool, err error) {
 	l, x := r.log, f.index
-	if l.truncation.active {
+	if l.truncating() {
 		return false, nil
 	}
 	from := mark{position: x.Position, offset: x.NextOffset}

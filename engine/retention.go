@@ -21,7 +21,7 @@ func (l *Log) startRetention() {
 }
 
 func (l *Log) retentionDue() bool {
-	if l.usable() != nil || l.held(holdRetention) || l.truncation.active || l.leaving {
+	if !l.steady() || l.held(holdRetention) {
 		return false
 	}
 	l.followClock()
@@ -109,7 +109,7 @@ func (l *Log) runRetention(j *job) error {
 			return short
 		}
 	}
-	for l.usable() == nil && !l.truncation.active {
+	for l.usable() == nil && !l.truncating() {
 		n := l.retainPlan().Count(l.complete())
 		if n == 0 {
 			if !l.in(listRewrite) && l.rewriteDue() {
@@ -171,7 +171,7 @@ func (l *Log) rollByTime(j *job) error {
 	if l.coming != coming && l.active == active { // a spare replaced it during the open
 		return l.rollByTime(j)
 	}
-	if l.active == active && l.usable() == nil && !l.truncation.active && l.next.position > 0 {
+	if l.active == active && l.usable() == nil && !l.truncating() && l.next.position > 0 {
 		l.roll()
 	}
 	return nil
@@ -295,7 +295,7 @@ func (l *Log) recycle(j *job, f *segmentFile) error {
 // before, and a manifest tells it by segments that are gone, or that compaction made (package bridge).
 func (l *Log) reusable(f *segmentFile) bool {
 	useful := f.prepared >= min(l.config.SegmentBytes, plan.PrepareStepMax) && f.prepared <= plan.RoundUp(l.config.SegmentBytes)
-	return useful && len(l.spares) < sparesMax && !l.truncation.active && f.NextOffset <= l.next.offset && f.named && l.usable() == nil
+	return useful && len(l.spares) < sparesMax && !l.truncating() && f.NextOffset <= l.next.offset && f.named && l.usable() == nil
 }
 
 // leaseLook is how often a job that waits for leases looks at them: connections give them
@@ -306,10 +306,10 @@ const leaseLook = 50 * time.Millisecond
 // most, or until the disk is out of space or the log is about to close, leave or be cut: whoever needs it after that loses its connection.
 func (l *Log) awaitLeases(j *job, f *segmentFile) error {
 	deadline := l.shard.now + time.Duration(l.config.FileDeleteMillis)*time.Millisecond
-	for f.leases.Load() > 0 && l.shard.now < deadline && l.usable() == nil && !l.leaving && !l.truncation.active && !l.shard.closing && !l.shard.outOfSpace() {
+	for f.leases.Load() > 0 && l.shard.now < deadline && l.steady() && !l.shard.closing && !l.shard.outOfSpace() {
 		look := sleeper{job: j}
 		l.shard.timers.set(&look.timer, l.shard.now+leaseLook, &look)
-		err := j.until(func() bool { return look.fired || l.truncation.active })
+		err := j.until(func() bool { return look.fired || l.truncating() })
 		l.shard.timers.clear(&look.timer)
 		if err != nil {
 			return err

@@ -174,10 +174,10 @@ func (l *Log) takeRole() {
 	role, pending, config := r.wanted, r.pending, r.config
 	r.pending, r.config = false, nil
 	r.mu.Unlock()
-	if config != nil && l.closed == nil {
+	if config != nil && !l.closed() {
 		l.configure(*config)
 	}
-	if !pending || l.closed != nil || role.Epoch < r.role.Epoch {
+	if !pending || l.closed() || role.Epoch < r.role.Epoch {
 		return
 	}
 	if role.Kind != RoleFollower && role.Epoch < l.lastEpoch() {

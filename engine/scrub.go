@@ -123,7 +123,7 @@ func (x *scrubber) ended() {
 func (x *scrubber) run(j *job) error {
 	for logs := x.remaining(); len(logs) > 0; logs = x.remaining() {
 		for _, l := range logs {
-			if x.shard.names[l.id] != l {
+			if !x.shard.holds(l) {
 				continue // deleted or moved meanwhile
 			}
 			l.scrubbed = x.pass
@@ -186,7 +186,7 @@ func (l *Log) sealedBehind(offset int64) *segmentFile {
 // has says whether the log is still here to be read.
 func (x *scrubber) has(l *Log) bool {
 	s := x.shard
-	return s.owns(l) && l.shard == s && l.closed == nil && !l.leaving && !s.closing
+	return s.owns(l) && l.shard == s && !l.closed() && !l.moving() && !s.closing
 }
 
 // segment reads one segment, piece by piece.

@@ -394,7 +394,7 @@ func (s *shard) handle(m message) {
 	case m.call != nil:
 		m.call.begin(s)
 	case m.role != nil:
-		if s.names[m.role.id] == m.role { // a log that is moving takes its role on arrival
+		if s.holds(m.role) { // a log that is moving takes its role on arrival
 			m.role.takeRole()
 		}
 	case m.count != nil:

@@ -72,7 +72,7 @@ func noObstacle(*Log) error { return nil }
 
 // longWork is the obstacle of automatic moves: work that a move would end, or that would hold up the log's requests.
 func (l *Log) longWork() error {
-	if l.held(holdRewrite) || l.repair.lock.held || l.corruptionLock.held || l.held(holdRetention) || l.held(holdRecycle) || l.truncation.active || l.space.full != nil {
+	if l.held(holdRewrite) || l.repair.lock.held || l.corruptionLock.held || l.held(holdRetention) || l.held(holdRecycle) || l.truncating() || l.space.full != nil {
 		return fmt.Errorf("%w: %s", errLogBusy, l.label)
 	}
 	if s := l.shard; s.volume.pending(s.now) >= busyAfter { // reads need no disk, but would wait for the move's fsyncs
@@ -232,7 +232,7 @@ func (s *shard) moveAway(j *job, l *Log, to *shard, stays obstacle) error {
 	}
 	m := &moving{log: l, to: to}
 	passed := false
-	l.leaving = true
+	l.transition(beginMove)
 	s.volume.movingLogs.Add(1)
 	defer s.volume.movingLogs.Add(-1)
 	s.engine.redirect(m, s, &call{run: func(*job) error { passed = true; return nil }, ended: make(chan struct{})})
@@ -269,7 +269,7 @@ func (s *shard) mayMove(l *Log) error {
 	switch {
 	case !s.owns(l):
 		return errMoved
-	case s.names[l.id] != l:
+	case !s.holds(l):
 		return fmt.Errorf("%w: %s", ErrUnknownLog, l.id)
 	case s.closing:
 		return ErrClosed
@@ -324,7 +324,7 @@ func (l *Log) flushedAll() bool {
 // keepLog ends a move that cannot be: the log stays, and what waits elsewhere is told why.
 func (s *shard) keepLog(m *moving, err error) {
 	l := m.log
-	l.leaving = false
+	l.transition(endMove)
 	m.err = err
 	m.block = nil
 	s.engine.reroute(func() {
@@ -404,7 +404,7 @@ func (s *shard) expect(m *moving) { s.arrivals[m.log.id] = m }
 func (s *shard) arrived(m *moving) {
 	l := m.log
 	delete(s.arrivals, l.id)
-	if m.err == nil && s.names[l.id] != l {
+	if m.err == nil && !s.holds(l) {
 		s.adopt(m)
 	}
 	for a := m.waiting.head; a != nil; a = m.waiting.head {
@@ -437,7 +437,7 @@ func (s *shard) arrived(m *moving) {
 func (s *shard) hasLogsOf(read *Read) bool {
 	for i := range read.Parts {
 		l := read.Parts[i].Log
-		if s.arrivals[l.id] == nil && (!s.owns(l) || s.names[l.id] != l) {
+		if s.arrivals[l.id] == nil && (!s.owns(l) || !s.holds(l)) {
 			return false
 		}
 	}
@@ -448,7 +448,7 @@ func (s *shard) hasLogsOf(read *Read) bool {
 func (s *shard) adopt(m *moving) {
 	l := m.log
 	l.shard, l.writes.epochs = s, epochVersion{}
-	l.leaving = false
+	l.transition(endMove)
 	l.holder.Store(int32(s.number))
 	s.attach(l)
 	s.indexes.addLog(l)
@@ -467,8 +467,8 @@ func (s *shard) adopt(m *moving) {
 	case s.err != nil:
 		l.fail(s.err)
 	case s.closing:
-		l.sealed = fmt.Errorf("%w: %s", ErrClosed, l.label)
-		l.refuseWaiting(l.sealed)
+		l.closeWith(beginClose, ErrClosed)
+		l.refuseWaiting(l.closeCause)
 	default:
 		// What its timers would have tried again.
 		if l.firstUnnamed() != nil {
@@ -506,7 +506,7 @@ func (s *shard) hold(a *Append) bool {
 
 // holdsUpMove reports whether a log's requests wait for the job, because the log is about to move.
 func (j *job) holdsUpMove() bool {
-	return slices.ContainsFunc(j.views, func(v jobView) bool { return v.log.leaving })
+	return slices.ContainsFunc(j.views, func(v jobView) bool { return v.log.moving() })
 }
 
 // abandonArrivals answers what waits for logs that will not come any more.
@@ -523,10 +523,4 @@ func (s *shard) abandonArrivals() {
 // awaitArrival waits until a log is not on its way here any more.
 func (j *job) awaitArrival(id LogID) error {
 	return j.until(func() bool { return j.shard.arrivals[id] == nil })
-}
-
-// owns says whether l lives here and is not about to leave. Whoever finds that it is not leaves
-// everything of it alone but its published frontiers.
-func (s *shard) owns(l *Log) bool {
-	return len(s.engine.shards) == 1 || int(l.home.Load()) == s.number && int(l.holder.Load()) == s.number && !l.paused.Load()
 }

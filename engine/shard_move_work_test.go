@@ -63,7 +63,7 @@ func TestBackgroundReadThatHoldsUpAMoveIsUrgent(t *testing.T) {
 	var err error
 	l.shard.startWork(stages.Scrub, "scrub", func(j *job) {
 		err = j.within(l.viewOf(l.active), func() error {
-			if err := errors.Join(j.until(func() bool { return l.leaving }), l.openToRead(j, l.active)); err != nil {
+			if err := errors.Join(j.until(func() bool { return l.moving() }), l.openToRead(j, l.active)); err != nil {
 				return err
 			}
 			return j.readPieces(l.active.file, disk.AlignedBytes(disk.BlockBytes), 0)
@@ -149,7 +149,7 @@ func TestLogMovesWhileCheckpointsFollowEachOther(t *testing.T) {
 	for turns := 0; l.shard != to; turns++ {
 		from.checkpointer.wantCheckpoint(from)
 		if err := r.step.Turn(); err != nil || turns == 1000 {
-			t.Fatalf("the log has not moved after %d turns: %v; its appends wait: %t", turns, err, l.leaving)
+			t.Fatalf("the log has not moved after %d turns: %v; its appends wait: %t", turns, err, l.moving())
 		}
 	}
 	l.writes.unrecorded = true

@@ -43,7 +43,7 @@ func (l *Log) noteSwept(entries int) {
 	if x.swept += int64(entries); x.swept < max(sweptMin, x.snapshotBytes/sweptBytes) {
 		return
 	}
-	busy := x.saving || x.sealing || l.leaving || l.opening() || l.shard.closing
+	busy := x.saving || x.sealing || l.moving() || l.opening() || l.shard.closing
 	if !busy && l.usable() == nil {
 		x.saved = mark{}
 		l.startSave()

@@ -27,7 +27,7 @@ func (b *sideBacklog) expire(s *shard) {
 		x := &l.side
 		worthSaving := x.bytes >= max(sideBytesSmall, snapshotSpacing*x.snapshotBytes) && s.now >= x.earlyFrom
 		lastCommitted := x.saved.offset <= l.highWatermark // else a truncation could be below both snapshots that are kept
-		if !worthSaving || !lastCommitted || x.saving || x.sealing || l.leaving || l.truncation.active || l.usable() != nil {
+		if !worthSaving || !lastCommitted || x.saving || x.sealing || !l.steady() {
 			continue
 		}
 		if sum += x.bytes; largest == nil || x.bytes > largest.side.bytes {

@@ -144,7 +144,7 @@ func (l *Log) spaceState() plan.Prepare {
 // prepare starts the job that reserves space, unless it runs or the log is being cut: nothing is appended then, and
 // the cut looks at what is prepared.
 func (l *Log) prepare() {
-	if l.held(holdPrepare) || l.truncation.active || l.usable() != nil {
+	if l.held(holdPrepare) || l.truncating() || l.usable() != nil {
 		return
 	}
 	l.hold(holdPrepare)

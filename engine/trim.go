@@ -120,7 +120,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 		return s.short
 	}
 	for l := range logs.all {
-		if l.failed != nil && l.closed == nil && s.err == nil {
+		if l.failed != nil && !l.closed() && s.err == nil {
 			// What is read back has to be there first.
 			err := j.until(func() bool {
 				q.flushNow() // nothing else may ask for the fsync of a relaxed log's frames

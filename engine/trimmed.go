@@ -123,7 +123,7 @@ func (q *rewriteQueue) add(l *Log) {
 	s.startWork(stages.Deletion, "rewrite trimmed segments", func(j *job) {
 		for q.logs.count > 0 && !j.abandoned {
 			l := q.logs.front()
-			if s.mayShrink(l) && !l.held(holdRewrite) && l.rewriteDue() {
+			if s.mayMaintain(l) && !l.held(holdRewrite) && l.rewriteDue() {
 				l.rewriteTrimmed(j)
 			}
 			if q.logs.front() == l { // otherwise it has left the shard
@@ -138,7 +138,7 @@ func (l *Log) rewriteTrimmed(j *job) {
 	s := l.shard
 	p := patcher{repair: &repair{cleanPass: cleanPass{log: l, job: j, view: l.view()}}, segment: l.segments[0]}
 	p.mayNotRepair = func() error {
-		if !s.mayShrink(l) {
+		if !s.mayMaintain(l) {
 			return errCleanStopped
 		}
 		return nil

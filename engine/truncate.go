@@ -10,14 +10,15 @@ import (
 
 // truncation is a truncation under way.
 type truncation struct {
-	active   bool // appends wait
 	recorded bool // manifests say so: everything up to the end was durable when the first did
 	offset   int64
 	job      *job // that truncates; nil in recovery, when no other job can reach the log
 }
 
-// isBy reports whether j is carrying out the truncation.
-func (c *truncation) isBy(j *job) bool { return c.active && (c.job == j || c.job == nil) }
+// truncatedBy reports whether j is carrying out a truncation of the log.
+func (l *Log) truncatedBy(j *job) bool {
+	return l.truncating() && (l.truncation.job == j || l.truncation.job == nil)
+}
 
 // truncate removes everything at and above offset (rule 7):
 //
@@ -41,9 +42,9 @@ func (l *Log) truncate(j *job, offset int64) error {
 // holdAppends makes appends wait while change moves the log's end to offset. A failure poisons the log.
 // REQUIRES: no other job holds them.
 func (l *Log) holdAppends(j *job, offset int64, change func() error) error {
-	l.truncation = truncation{active: true, offset: offset, job: j}
+	l.startTruncation(truncation{offset: offset, job: j})
 	err := change()
-	l.truncation = truncation{}
+	l.stopTruncation()
 	if err != nil {
 		if !isClosed(err) {
 			l.highWatermark = min(l.highWatermark, l.next.offset)
@@ -179,7 +180,7 @@ func (r *recovery) setAside() []*segmentFile {
 	if r.manifest.State != segment.Cutting {
 		return nil
 	}
-	l.truncation = truncation{active: true, recorded: true, offset: r.manifest.Cut}
+	l.startTruncation(truncation{recorded: true, offset: r.manifest.Cut})
 	kept := l.segmentAt(l.truncation.offset) + 1
 	later := append([]*segmentFile(nil), l.segments[kept:]...)
 	l.segments = l.segments[:kept:kept]
@@ -203,7 +204,7 @@ func (l *Log) finishTruncation(j *job) error {
 	}
 	defer l.metaLock.unlock(l.shard)
 	err := l.truncateFiles(j)
-	l.truncation = truncation{}
+	l.stopTruncation()
 	return err
 }
 

@@ -36,7 +36,7 @@ func TestFsyncFromBeforeATruncationCoversNoLaterRecord(t *testing.T) {
 			for range 10 {
 				r.turn()
 			}
-			if slow.Fired() != 1 || len(s.commit.back.captured) != 1 || !l.truncation.active && l.next.offset == 120 {
+			if slow.Fired() != 1 || len(s.commit.back.captured) != 1 || !l.truncating() && l.next.offset == 120 {
 				t.Fatalf("the change did not begin during the slow fsync: %v", r)
 			}
 			d.ClearFaults()

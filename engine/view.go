@@ -47,7 +47,7 @@ func (l *Log) viewOf(f *segmentFile) view {
 // overtaken reports whether the log or the segment has changed since v was taken, or may be changing now.
 // REQUIRES: the log is on the caller's shard.
 func (v view) overtaken() bool {
-	return v.log.closed != nil || v.log.truncation.active || v.changed()
+	return v.log.closed() || v.log.truncating() || v.changed()
 }
 
 // changed is overtaken for the job that holds the log's appends, which must not count its own hold.
@@ -95,7 +95,7 @@ func (j *job) leaveView() {
 func (j *job) overtaken() error {
 	for i := range j.views {
 		v := &j.views[i]
-		if v.stale || !v.log.truncation.isBy(j) && v.overtaken() {
+		if v.stale || !v.log.truncatedBy(j) && v.overtaken() {
 			v.stale = true
 			return errOvertaken
 		}
@@ -118,10 +118,13 @@ func (l *Log) retry(j *job, work func() error) error {
 
 // awaitTruncation waits until no job holds the log's appends. It fails if the log is closed by then.
 func (l *Log) awaitTruncation(j *job) error {
-	if err := j.until(func() bool { return !l.truncation.active }); err != nil {
+	if err := j.until(func() bool { return !l.truncating() }); err != nil {
 		return err
 	}
-	return l.closed
+	if l.closed() {
+		return l.closeCause
+	}
+	return nil
 }
 
 // unlessOvertaken returns err, or nil if it is errOvertaken. It is for work that a change of the log makes unnecessary.

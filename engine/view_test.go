@@ -27,8 +27,8 @@ func readOutsideView(j *job, file disk.File) *segmentFile {
 				continue
 			}
 			l := f.log
-			isReachable := j.shard.names[l.id] == l && !l.opening()
-			if isReachable && !l.truncation.isBy(j) && !slices.ContainsFunc(j.views, func(v jobView) bool { return v.log == l }) {
+			isReachable := j.shard.holds(l) && !l.opening()
+			if isReachable && !l.truncatedBy(j) && !slices.ContainsFunc(j.views, func(v jobView) bool { return v.log == l }) {
 				return f
 			}
 		}
@@ -95,9 +95,9 @@ func TestOvertakenViewStaysOvertaken(t *testing.T) {
 	r, _ := crashRig(t, LogConfig{}, nil)
 	err := r.step.onLog(t.Context(), r.id, func(j *job, l *Log) error {
 		return j.within(l.view(), func() error {
-			l.truncation = truncation{active: true, job: new(job)}
+			l.startTruncation(truncation{job: new(job)})
 			_ = l.syncDirectory(j)
-			l.truncation = truncation{}
+			l.stopTruncation()
 			return nil
 		})
 	})

@@ -111,7 +111,7 @@ func (l *Log) submitWrites() {
 	light := !l.backs() && l.light(0)
 	granted := int64(0) // what is left of the last admission
 	defer l.issueOpen()
-	for l.failed == nil && l.closed == nil && w.chunk != nil && l.holds[holdWrite] < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock.on()) {
+	for l.usable() == nil && w.chunk != nil && l.holds[holdWrite] < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock.on()) {
 		full, tail, ok := l.mayWrite(idle)
 		if !ok {
 			return

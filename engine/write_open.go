@@ -93,7 +93,7 @@ func (l *Log) descriptorShortage() error {
 // The entries are spilled instead. This check does not detect an outdated copy that is long enough.
 func (l *Log) failIfShortened(f *segmentFile, size int64) {
 	written := min(f.writtenTo, f.Bytes, f.prepared)
-	if size < written && l.shard.names[l.id] == l && (f == l.active || l.completed.offset < f.NextOffset) {
+	if size < written && l.shard.holds(l) && (f == l.active || l.completed.offset < f.NextOffset) {
 		l.fail(&segment.CorruptError{File: f.path(), Offset: size, Reason: fmt.Sprintf("truncated or replaced after %d bytes were written", written)})
 	}
 }
