@@ -422,12 +422,6 @@ func (l *Log) entryDurable(e *framed) {
 	}
 }
 
-// outOfJournal says that no list, frame or entry of the shard's journal knows the log.
-func (l *Log) outOfJournal() bool {
-	return !l.held(holdFrame) && l.path == scheduler.Journaling && l.entries.count == 0 &&
-		!l.in(listBackQueue) && !l.in(listBackDue) && !l.in(listBackWaiting) && !l.in(listDelayed)
-}
-
 // dropEntries forgets entries that the segments have made superfluous.
 func (l *Log) dropEntries() {
 	for l.entries.count > 0 && l.entries.front().end <= l.flushed.offset {

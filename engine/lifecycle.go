@@ -418,7 +418,6 @@ const (
 	beginClose
 	endClose
 	retireLog
-	eventCount
 )
 
 // transitions gives the state after an event. An event that a state does not list leaves it unchanged: for example, a
@@ -545,13 +544,10 @@ func (s *shard) checkMember(q *logList, l *Log) error {
 	if slices.Min(l.holds[:]) < 0 {
 		return fmt.Errorf("a hold was released twice: %v", l.holds)
 	}
-	if q.id == listOpen {
-		if err := l.compareAnswers(); err != nil {
-			return err
-		}
-		if !s.closed && s.hasNothingInFlight() && slices.Max(l.holds[:]) > 0 && l.usable() == nil && !l.held(holdFrame) {
-			return fmt.Errorf("holds are left without a job or an operation: %v", l.holds)
-		}
+	// A frame that is not due yet waits for a timer, and not for an operation.
+	mayHold := s.closed || !s.hasNothingInFlight() || l.usable() != nil || l.held(holdFrame)
+	if !mayHold && slices.Max(l.holds[:]) > 0 {
+		return fmt.Errorf("holds are left without a job or an operation: %v", l.holds)
 	}
 	if l.phase == phaseRetired {
 		return errors.New("the log is retired")
@@ -562,20 +558,4 @@ func (s *shard) checkMember(q *logList, l *Log) error {
 // hasNothingInFlight reports whether the shard has no job and no disk operation.
 func (s *shard) hasNothingInFlight() bool {
 	return !s.detached && s.disk.InFlight() == 0 && len(s.jobs) == s.jobsEnded
-}
-
-// compareAnswers checks the derived answers against the conditions that were written by hand.
-func (l *Log) compareAnswers() error {
-	quiesced := !l.held(holdWrite) && !l.held(holdFrame) && !l.held(holdRound) && !l.inWriteQueue() && !l.held(holdPrepare) &&
-		!l.held(holdRewrite) && !l.held(holdRename)
-	drained := !l.held(holdWrite) && !l.held(holdJob) && !l.pinned()
-	switch {
-	case l.atRest() != l.oldAtRest() && !l.shard.faults.moveUnflushed.on():
-		return fmt.Errorf("atRest differs: %v %v", l.holds, l.slots)
-	case quiesced == l.busy(forTruncation, 0):
-		return fmt.Errorf("quiesced differs: %v %v", l.holds, l.slots)
-	case drained == l.busy(forClose, 0):
-		return fmt.Errorf("drain differs: %v %v", l.holds, l.slots)
-	}
-	return nil
 }

@@ -452,12 +452,3 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	s.engine.assigned.forget(id, s.volume)
 	return nil
 }
-
-func (l *Log) pinned() bool {
-	for _, f := range l.allFiles() {
-		if f.pins > 0 {
-			return true
-		}
-	}
-	return false
-}

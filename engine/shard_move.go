@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ringlog/engine/plan"
+	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
 )
 
@@ -304,21 +305,11 @@ func (e *Engine) redirect(m *moving, from *shard, fence *call) {
 	})
 }
 
-// oldAtRest says whether nothing of the log is under way on its shard any more: all is flushed to its
-// segments, and no job, operation or list of the shard knows it. It does not wait for a checkpoint, because
-// checkpoints can follow each other without a pause.
-func (l *Log) oldAtRest() bool {
-	return l.usable() == nil && l.flushedAll() &&
-		!l.held(holdWrite) && !l.in(listWritable) && !l.in(listUnflushed) && !l.in(listChanged) && !l.in(listRestated) &&
-		!l.held(holdJob) && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 &&
-		!l.held(holdFrame) && !l.inWriteQueue()
-}
-
-// flushedAll says that the segments have all of the log, durably, and that the journal's write-back
-// has nothing to do for it.
+// flushedAll reports whether the segments have all of the log, durably, so that it needs no entry of the journal.
 func (l *Log) flushedAll() bool {
-	return l.shard.faults.moveUnflushed.on() ||
-		l.flushed.offset == l.next.offset && l.durable == l.next.offset && l.outOfJournal()
+	durable := l.flushed.offset == l.next.offset && l.durable == l.next.offset
+	outOfJournal := l.path == scheduler.Journaling && l.entries.count == 0
+	return (durable && outOfJournal) || l.shard.faults.moveUnflushed.on()
 }
 
 // keepLog ends a move that cannot be: the log stays, and what waits elsewhere is told why.

@@ -76,8 +76,6 @@ func (w *writeQueue) forget(l *Log) {
 	}
 }
 
-func (l *Log) inWriteQueue() bool { return l.path == scheduler.Queued || l.awaitsWindow() }
-
 // light reports whether the log goes ahead of the others, also with so many more bytes.
 func (l *Log) light(more int64) bool {
 	backlog := min(l.pending(), l.unsubmitted()) + more

@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+func TestLogListKeepsOrderWhileItChanges(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	logs := make([]Log, 40)
+	list := logList{id: listOpen}
+	var want []*Log
+	change := func() {
+		l := &logs[random.IntN(len(logs))]
+		if random.IntN(2) == 0 {
+			list.remove(l)
+			want = slices.DeleteFunc(want, func(other *Log) bool { return other == l })
+			return
+		}
+		list.push(l)
+		if !slices.Contains(want, l) {
+			want = append(want, l)
+		}
+	}
+	for range 2000 {
+		change()
+		for l := range list.all {
+			if !slices.Contains(want, l) {
+				t.Fatal("the iteration yields a log that was removed")
+			}
+			if random.IntN(10) == 0 {
+				change()
+			}
+		}
+		if !slices.Equal(list.snapshot(), want) || list.count != len(want) || len(list.slots) > 8*len(logs) {
+			t.Fatalf("the list has %d logs in %d slots, want %d in order of arrival", list.count, len(list.slots), len(want))
+		}
+	}
+}
+
+func TestLogListDoesNotAllocate(t *testing.T) {
+	logs := make([]Log, 100)
+	list := logList{id: listWritable}
+	allocations := testing.AllocsPerRun(10, func() {
+		for i := range logs {
+			list.push(&logs[i])
+		}
+		for l := range list.all {
+			list.remove(l)
+		}
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations", allocations)
+	}
+}
+
+func TestDeletedLogLeavesEveryList(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{}, nil)
+	l, s := r.log, r.log.shard
+	s.commit.logs.push(l) // as a relaxed log is until its next fsync
+	s.journal.pace.queue.push(l)
+	s.starved.push(l)
+	if err := r.step.Delete(t.Context(), r.id); err != nil {
+		t.Fatal(err)
+	}
+	l.change() // as a late completion would
+	for id := noList + 1; id < listCount; id++ {
+		if l.in(id) {
+			t.Errorf("the log is still in the list %q", listRules[id].name)
+		}
+	}
+}
+
+// No event but its own ends a truncation, and none reopens a log.
+func TestTransitions(t *testing.T) {
+	for phase := range phaseRetired {
+		for event := range retireLog {
+			before, after := &Log{phase: phase}, &Log{phase: phase}
+			after.transition(event)
+			truncating := event == beginTruncation || (before.truncating() && event != endTruncation)
+			reopened := (before.closed() && !after.closed()) || (before.closing() && !after.closing() && !after.closed())
+			if after.truncating() != truncating || reopened || (event == endClose && !after.closed()) {
+				t.Errorf("event %d leads from state %d to %d", event, phase, after.phase)
+			}
+		}
+	}
+}
