@@ -515,3 +515,124 @@ func (s *shard) abandonArrivals() {
 func (j *job) awaitArrival(id LogID) error {
 	return j.until(func() bool { return j.shard.arrivals[id] == nil })
 }
+
+// A read of a log that moves waits on the new shard, or follows the log there.
+
+// holdRead keeps a read of a log that is on its way to this shard; false when none is.
+func (s *shard) holdRead(read *Read) bool {
+	if len(s.arrivals) == 0 {
+		return false
+	}
+	for i := range read.Parts {
+		if m := s.arrivals[read.Parts[i].Log.id]; m != nil {
+			m.reads = append(m.reads, read)
+			return true
+		}
+	}
+	return false
+}
+
+// cancelHeld answers a read that is kept for a log on its way, with nothing; false when it
+// is none of these.
+func (s *shard) cancelHeld(read *Read) bool {
+	for _, m := range s.arrivals {
+		for i, held := range m.reads {
+			if held == read {
+				m.reads = append(m.reads[:i], m.reads[i+1:]...)
+				read.answerEmpty()
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// followLog sends a read of one log after that log, if it got nothing because the log has left. An empty answer would say
+// that there are no records. The read does not wait there, because Cancel would not find it.
+func (s *shard) followLog(read *Read) (sent bool) {
+	if len(read.Parts) != 1 {
+		return false
+	}
+	p := &read.Parts[0]
+	if p.Bytes > 0 || p.Err != nil || p.Log == nil || s.owns(p.Log) || p.Log.paused.Load() {
+		return false
+	}
+	if read.Wait > 0 && !p.ready() {
+		return false
+	}
+	read.state.deadline = s.now
+	return s.engine.sendToLog(p.Log, message{read: read})
+}
+
+// answerEmpty gives a read back with nothing.
+func (r *Read) answerEmpty() {
+	r.clearParts()
+	r.Done(r)
+}
+
+// clearParts makes the result of a read empty.
+func (r *Read) clearParts() {
+	for i := range r.Parts {
+		p := &r.Parts[i]
+		p.Batches, p.Bytes, p.Err, p.Frontiers = p.Batches[:0], 0, nil, p.Log.Frontiers()
+	}
+}
+
+// A log that has moved leaves traces on its earlier shards: frames in their journals and staging files, and entries in
+// their checkpoints. Recovery takes any of these for a lost log unless it finds the proof of a deletion, or of a move to
+// another disk. That proof therefore stays until no shard of the disk has a trace.
+
+// moveTraces says what a shard must write to be rid of the logs that have left it. The zero value is nothing.
+type moveTraces struct {
+	sequence    uint64 // the journal's next frame when the last log left
+	checkpoints int64  // with so many written, the checkpoint lacks all forgotten entries
+}
+
+// forgetMoved drops the checkpoint entry of a log that lives elsewhere, or nowhere.
+func (s *shard) forgetMoved(id LogID) {
+	if _, listed := s.checkpointer.find(id); listed {
+		s.checkpointer.forget(id)
+		s.traces.checkpoints = s.counters.checkpoints.Load() + 2 // the next one may have been begun already
+	}
+}
+
+// siblingsWithTraces returns the other shards of the disk, unless no log has ever moved there.
+func (s *shard) siblingsWithTraces() []*shard {
+	if !s.volume.hadMoves.Load() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.volume.shards), func(other *shard) bool { return other == s })
+}
+
+// forgetOnDisk drops all checkpoint entries of a log that has left the disk. A move that failed leaves one on two shards.
+func (s *shard) forgetOnDisk(id LogID) {
+	s.checkpointer.forget(id)
+	for _, other := range s.siblingsWithTraces() {
+		other.post(func(*job) error {
+			other.forgetMoved(id)
+			return nil
+		})
+	}
+}
+
+// eraseMoveTraces returns when the files of the disk's other shards have nothing of the logs that have left them so far.
+func (s *shard) eraseMoveTraces(j *job) error {
+	for _, other := range s.siblingsWithTraces() {
+		c := &call{ended: make(chan struct{}), done: func(error) { s.inbox.send(message{}) }, run: func(j *job) error {
+			if err := other.journal.trimBelow(j, other.traces.sequence); err != nil {
+				return err
+			}
+			return other.checkpointer.awaitCheckpoints(j, other.traces.checkpoints)
+		}}
+		if !other.inbox.send(message{call: c}) {
+			return ErrClosed
+		}
+		if err := j.until(c.hasEnded); err != nil {
+			return err
+		}
+		if c.err != nil {
+			return c.err
+		}
+	}
+	return nil
+}
