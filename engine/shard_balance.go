@@ -3,13 +3,16 @@ package engine
 import (
 	"context"
 	"math"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"ringlog/engine/balance"
 	"ringlog/engine/scheduler"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/stages"
 )
 
 // Placement says how the logs of a disk are divided among its shards.
@@ -146,4 +149,185 @@ func (b *balancer) shuffle(ctx context.Context) {
 	logs, _ := b.list(ctx, from)
 	rand.Shuffle(len(logs), func(i, k int) { logs[i], logs[k] = logs[k], logs[i] })
 	_, _ = b.engine.moveLogs(ctx, logs[:min(len(logs), shuffleLogsMax)], from, to, (*Log).longWork) // those that cannot move stay
+}
+
+// A shard's load is the CPU time that its thread spends on appends and reads. It leaves out event loops, which return to
+// their own threads when the process is busy, and background jobs, which take whatever time is left. Where the thread's
+// CPU time is not known, the time between its waits for the disk stands in for it.
+
+// loadReportInterval is how often a shard that is awake publishes its load.
+const loadReportInterval = 100 * time.Millisecond
+
+// loadMeter measures a shard's load, if a balancer needs it.
+type loadMeter struct {
+	enabled    bool
+	ownThread  bool // the CPU time of the calling thread is the shard's
+	wokeAt     time.Duration
+	awake      time.Duration // total
+	excluded   time.Duration // total
+	reportedAt time.Duration
+
+	mu struct {
+		sync.Mutex
+		report loadReport
+	}
+}
+
+// loadReport is a shard's total load up to a time.
+type loadReport struct{ at, busy time.Duration }
+
+// sleep and wake enclose a wait for the disk.
+func (m *loadMeter) sleep(s *shard) {
+	if !m.enabled {
+		return
+	}
+	now := s.options.Monotonic()
+	m.awake += now - m.wokeAt
+	if now-m.reportedAt < loadReportInterval {
+		return
+	}
+	busy := m.awake
+	if m.ownThread {
+		if usage, known := stages.CurrentUsage(); known {
+			busy = usage.CPU
+		}
+	}
+	m.reportedAt = now
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.report = loadReport{at: now, busy: busy - m.excluded}
+}
+
+func (m *loadMeter) wake(now time.Duration) { m.wokeAt = now }
+
+// exclude leaves the time from began until now out of the load.
+func (m *loadMeter) exclude(s *shard, began time.Duration) {
+	if m.enabled {
+		m.excluded += s.options.Monotonic() - began
+	}
+}
+
+// since returns the load after an earlier report, as a part of one core, and replaces that report. Any goroutine may call it.
+func (m *loadMeter) since(earlier *loadReport) float64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	busy, elapsed := m.mu.report.busy-earlier.busy, m.mu.report.at-earlier.at
+	*earlier = m.mu.report
+	if elapsed <= 0 {
+		return 0
+	}
+	return max(float64(busy)/float64(elapsed), 0)
+}
+
+// A log's work estimates its part of the load, in bytes appended. A batch or a read also has a fixed cost, and a read does
+// not copy its bytes.
+const (
+	requestWork   = 4096
+	readWorkShare = 4
+	workHalfLife  = time.Second
+)
+
+// logWork is a sum of work that halves in each workHalfLife.
+type logWork struct {
+	sum   int64
+	epoch time.Duration
+}
+
+func (w *logWork) add(now time.Duration, bytes int64) { w.sum = w.at(now) + requestWork + bytes }
+
+func (w *logWork) at(now time.Duration) int64 {
+	if epoch := now / workHalfLife; epoch > w.epoch {
+		w.sum >>= epoch - w.epoch
+		w.epoch = epoch
+	}
+	return w.sum
+}
+
+// Budgets of the whole engine, such as index memory and descriptors, are divided among the shards that are in use. One busy
+// shard of eight therefore has what the only shard would have. A shard that comes into use takes its part at once, and the
+// others give theirs back as they go on.
+
+// shardShare says with how many shards in use this one shares a budget. Each number includes the shard itself.
+type shardShare struct {
+	inUse  uint64 // the value of Engine.inUse that the numbers are of
+	engine int64
+	disk   int64
+	tail   int64 // of all disks, that keep their tails in the same pool
+}
+
+// isInUse reports whether the shard has logs, or will get the next ones.
+func (s *shard) isInUse() bool {
+	return s.slot == 0 || s.options.Placement != PlaceByLoad || s.logs.count+len(s.opening)+len(s.arrivals) > 0
+}
+
+// usesShard reports whether s was in use at its last turn. Any goroutine may call it.
+func (e *Engine) usesShard(s *shard) bool { return e.inUse.Load()&(1<<s.number) != 0 }
+
+// beginSharing divides the budgets for the first time. REQUIRES: no shard runs yet.
+func (e *Engine) beginSharing() {
+	for _, s := range e.shards {
+		s.publishUse()
+		s.meter.enabled = s.options.Placement == PlaceByLoad && len(s.volume.shards) > 1
+		s.meter.wake(s.now)
+	}
+	for _, s := range e.shards {
+		s.divideBudgets()
+	}
+}
+
+func (s *shard) publishUse() {
+	if s.isInUse() != s.engine.usesShard(s) {
+		if s.isInUse() {
+			s.engine.inUse.Or(1 << s.number)
+		} else {
+			s.engine.inUse.And(^(1 << s.number))
+		}
+	}
+}
+
+// followUse divides the budgets again if a shard has come into use or has left it.
+func (s *shard) followUse() {
+	if s.engine.inUse.Load() != s.share.inUse {
+		s.divideBudgets()
+		s.files.shrink(s)
+	}
+}
+
+func (s *shard) divideBudgets() {
+	s.share = shardShare{inUse: s.engine.inUse.Load()}
+	var ofDiskAndTail int64
+	for rest := s.share.inUse | 1<<s.number; rest != 0; rest &= rest - 1 {
+		other := s.engine.shards[bits.TrailingZeros64(rest)]
+		sameTail := s.engine.tailPool(other.volume, other.slot) == s.options.Tail
+		s.share.engine++
+		if sameTail {
+			s.share.tail++
+		}
+		if other.volume == s.volume {
+			s.share.disk++
+			if sameTail {
+				ofDiskAndTail++
+			}
+		}
+	}
+	if s.engine.several() {
+		s.tail.dirtyMax = s.tail.pool.LimitBytes() / 2 / ofDiskAndTail
+	}
+	s.files.setLimit(max(s.options.FilesOpenMax/int(s.share.engine), filesOpenMin))
+	if rate := s.options.ScrubBytesPerSecond; rate > 0 {
+		s.scrubber.plan.BytesPerSecond = max(rate/s.share.engine, 1)
+	}
+}
+
+// hasNothing reports whether the shard neither holds memory for logs nor can be waiting for any.
+func (s *shard) hasNothing() bool {
+	cold := &s.reads.cold
+	return !s.isInUse() && !s.begged && cold.head == nil && len(s.jobs)-s.jobsEnded == len(cold.idle)
+}
+
+// tellAboutMemory sends s a message about the pools, unless it sleeps and has nothing.
+func (s *shard) tellAboutMemory(m message) {
+	if !s.dormant.Load() {
+		s.inbox.send(m)
+	}
 }
