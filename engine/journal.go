@@ -1,8 +1,13 @@
 package engine
 
 import (
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"math"
+	"sort"
 	"time"
 
 	"ringlog/buffer"
@@ -11,6 +16,7 @@ import (
 	"ringlog/engine/plan"
 	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 // logJournal is what the journal keeps of a log.
@@ -444,4 +450,783 @@ func (q *commitJournal) release(f *frame) {
 	clear(f.entries)
 	*f = frame{entries: f.entries[:0], ops: f.ops[:0], next: q.idle}
 	q.idle = f
+}
+
+// ringWriteBytes is the size of one write of zeros into a new ring, and ringWrites
+// how many are in flight.
+const (
+	ringWriteBytes = 1 << 20
+	ringWrites     = 8
+)
+
+// openRing makes the journal ready: nothing that lies in the file counts, because the
+// checkpoint has a run that no frame in it is of. REQUIRES: the file has been merged.
+func (q *commitJournal) openRing(j *job) error {
+	o := &q.shard.options
+	if o.JournalBytes == 0 {
+		return nil
+	}
+	if q.shard.slot == 0 && o.FirstJournalBytes > o.JournalBytes && q.firstRingFits(j) {
+		if err := q.openRingOf(j, plan.RoundDown(o.FirstJournalBytes)); !errors.Is(err, ErrNoJournalSpace) {
+			return err
+		}
+	}
+	return q.openRingOf(j, plan.RoundDown(o.JournalBytes))
+}
+
+// firstRingFits reports whether the larger ring of a first shard exists, or leaves the free-space minimum and room for the
+// rings that the other shards may be creating.
+func (q *commitJournal) firstRingFits(j *job) bool {
+	s := q.shard
+	growth := segment.RingHeadBytes + plan.RoundDown(s.options.FirstJournalBytes)
+	if file, bytes, err := j.open(segment.JournalName(s.slot), disk.ReadOnly); err == nil {
+		growth -= bytes
+		_ = j.close(file) // nothing was written
+	}
+	space := disk.Operation{Kind: disk.FreeSpace}
+	if growth <= 0 || j.do(&space) != nil {
+		return true
+	}
+	others := int64(len(s.volume.shards)-1) * (segment.RingHeadBytes + s.options.JournalBytes)
+	return space.Length-growth-others >= s.space.minimumOf(space.TotalBytes)
+}
+
+func (q *commitJournal) openRingOf(j *job, size int64) error {
+	s := q.shard
+	name := segment.JournalName(s.slot)
+	file, bytes, err := q.openFile(j, name, 0)
+	there, whole := err == nil, false
+	if there && bytes == segment.RingHeadBytes+size {
+		if whole, err = q.knowsHead(j, file, size); err != nil {
+			return fmt.Errorf("engine: read the commit journal %s: %w", name, err)
+		}
+	}
+	switch {
+	case whole:
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("engine: open the commit journal %s: %w", name, err)
+	default:
+		if there {
+			// Of another size, or with a damaged head. It is merged, so its space can serve for the new one.
+			err := j.close(file)
+			if err == nil {
+				err = j.simple(disk.Unlink, name)
+			}
+			if err != nil {
+				return fmt.Errorf("engine: remove the commit journal %s: %w", name, err)
+			}
+		}
+		began := s.options.Monotonic()
+		if file, err = q.makeRing(j, name, size); err != nil {
+			_ = j.simple(disk.Unlink, name+segment.NewSuffix) // its space is needed more than it
+			if isFull(err) {
+				err = fmt.Errorf("%w: %w", ErrNoJournalSpace, err)
+			}
+			return fmt.Errorf("engine: create the commit journal %s of %d bytes: %w", name, size, err)
+		}
+		s.logger.Info("commit journal created and zero-filled", "file", name, "bytes", size, "took", s.options.Monotonic()-began)
+	}
+	q.file, q.size = file, size
+	if runner, ok := q.shard.disk.(disk.BlockingRunner); ok {
+		q.runBlocking = runner.Blocking(file)
+	}
+	q.frameBytes = plan.FrameBytes(size)
+	q.takeBuffers()
+	return q.writeFirst(j)
+}
+
+// openFile is job.open for the file that is to be the ring.
+func (q *commitJournal) openFile(j *job, name string, flags disk.Flags) (disk.File, int64, error) {
+	op := disk.Operation{Kind: disk.Open, Path: name, Flags: flags}
+	if err := j.do(&op); err != nil {
+		return 0, 0, err
+	}
+	q.inode = op.Inode
+	return op.File, op.Length, nil
+}
+
+// knowsHead says whether the head of a ring is what makeRing would write. Should the checkpoint be lost, only the head tells which frames are
+// of this store.
+func (q *commitJournal) knowsHead(j *job, file disk.File, size int64) (bool, error) {
+	block := disk.AlignedBytes(segment.RingHeadBytes)
+	if _, err := j.readAll(file, block, 0); err != nil {
+		return false, err
+	}
+	head, err := segment.DecodeRing(block)
+	return err == nil && *head == segment.Ring{Store: q.store, Bytes: size}, nil
+}
+
+// startRun sets where the frames of this run begin: at the begin of the ring, of
+// which nothing counts any more.
+func (q *commitJournal) startRun(store [16]byte, run, sequence uint64) {
+	q.store, q.run, q.sequence = store, run, sequence
+	q.head, q.from, q.liveFrom = 0, 0, sequence
+	q.writtenTo, q.flushedTo = sequence-1, sequence-1
+}
+
+// Startup repeats the first frame, unchanged, to time a commit. A load of large batches would never show that time.
+const (
+	tripSamples    = 8
+	tripSampleTime = 100 * time.Millisecond
+)
+
+// writeFirst makes the first frame of the run, an empty one, durable before
+// anything else of it: should the checkpoint be lost, what an older run left in the
+// ring cannot be taken for the last word.
+func (q *commitJournal) writeFirst(j *job) error {
+	q.builder.Begin(q.buffers[0].bytes)
+	data := q.builder.Finish(journal.Header{Store: q.store, Run: q.run, Sequence: q.sequence, Flushed: q.flushedTo, From: q.sequence})
+	s := q.shard
+	for n, began := 0, s.now; n == 0 || n < tripSamples && s.now > began && s.since(began) < tripSampleTime; n++ {
+		at := s.now
+		if err := j.writeAll(q.file, data, q.fileOffset(q.head)); err != nil {
+			return fmt.Errorf("engine: write the commit journal: %w", err)
+		}
+		if err := j.flush(q.file); err != nil {
+			return fmt.Errorf("engine: fsync the commit journal: %w", err)
+		}
+		s.queue.policy.Calibrate(s.since(at))
+	}
+	q.head += uint64(len(data))
+	q.from, q.writtenTo, q.flushedTo = q.head, q.sequence, q.sequence
+	q.sequence++
+	q.liveFrom = q.sequence
+	return nil
+}
+
+// makeRing writes a new ring through with zeros and gives it its name: its blocks
+// are then allocated and written, so that a flush of it never waits for the file
+// system's own journal.
+func (q *commitJournal) makeRing(j *job, name string, size int64) (disk.File, error) {
+	file, _, err := q.openFile(j, name+segment.NewSuffix, disk.Create|disk.Truncate)
+	if err != nil {
+		return 0, err
+	}
+	if err = q.fillRing(j, file, size); err == nil {
+		err = j.rename(name+segment.NewSuffix, name)
+	}
+	if err == nil {
+		err = j.simple(disk.SyncDirectory, ".")
+	}
+	if err != nil {
+		_ = j.close(file) // the first error is the one that tells
+	}
+	return file, err
+}
+
+// fillRing writes a new ring and flushes it.
+func (q *commitJournal) fillRing(j *job, file disk.File, size int64) error {
+	j.one = disk.Operation{Kind: disk.Preallocate, File: file, Length: segment.RingHeadBytes + size}
+	if err := j.do(&j.one); err != nil {
+		return err
+	}
+	zeros := disk.AlignedBytes(int(min(size, ringWriteBytes)))
+	var failed error
+	writers, next := ringWrites, int64(0)
+	err := j.parallel(writers, writers, func(j *job, _ int) {
+		for next < size && failed == nil {
+			at := next
+			next += int64(len(zeros))
+			if err := j.writeCounted(file, zeros[:min(int64(len(zeros)), size-at)], segment.RingHeadBytes+at, &j.shard.counters.preparedBytes); err != nil {
+				failed = err
+			}
+		}
+	})
+	if err == nil {
+		err = failed
+	}
+	if err == nil {
+		head := segment.Ring{Store: q.store, Bytes: size}
+		block := disk.AlignedBytes(segment.RingHeadBytes)
+		copy(block, head.Encode())
+		err = j.writeAll(file, block, 0)
+	}
+	if err == nil {
+		err = j.flush(file)
+	}
+	return err
+}
+
+// takeBuffers gets the memory that frames are built in: from the tail's pool, which
+// has large pages, or, where that is too small, from the heap.
+func (q *commitJournal) takeBuffers() {
+	allShards := q.frameBytes * plan.FramesMax * q.shard.engine.tailUsers(q.shard.options.Tail)
+	for range plan.FramesMax {
+		if b := q.shard.options.Tail.TryGet(int(q.frameBytes)); b != nil && allShards*4 <= q.shard.options.Tail.LimitBytes() {
+			q.memory = append(q.memory, b)
+			q.buffers = append(q.buffers, frameBuffer{bytes: b.Bytes()[:q.frameBytes]})
+			continue
+		} else if b != nil {
+			b.Release()
+		}
+		q.buffers = append(q.buffers, frameBuffer{bytes: disk.AlignedBytes(int(q.frameBytes))})
+	}
+}
+
+// end gives the memory back. The disk has nothing of it any more.
+func (q *commitJournal) end() {
+	for _, b := range q.memory {
+		b.Release()
+	}
+	q.memory, q.buffers, q.size = nil, nil, 0
+}
+
+// newStore makes the secret that the frames of a data directory bear.
+func newStore() (store [16]byte) {
+	_, _ = rand.Read(store[:]) // it never fails
+	return store
+}
+
+// A frame becomes durable in one of two ways. On ext4 and XFS, a frame that is due is written with RWF_DSYNC if it is small or
+// commits are quick (scheduler.Journal.CombinesFlush). That covers only this write, and
+// ringlog_engine_journal_flush_seconds then includes the write. Any other frame needs an fsync
+// that starts after its write has completed. Frames get there in any order, but replay ends at the first missing one, so
+// a frame is acknowledged, and named in Flushed, only when all earlier frames are durable too.
+
+// flushBy is until when an entry of the log is to be flushed: at once, but of a
+// relaxed log when flush.messages and flush.ms say so, or somebody waits for it.
+func (l *Log) flushBy() time.Duration {
+	s := l.shard
+	if !l.config.relaxed() || l.lazy.wanted || l.next.offset-l.durable >= l.config.FlushMessages {
+		return s.now
+	}
+	if l.config.FlushMillis > 0 {
+		return l.stagedSince() + time.Duration(l.config.FlushMillis)*time.Millisecond
+	}
+	return s.now + plan.RelaxedFlushAge
+}
+
+// flushNow sees that what is written is flushed: somebody waits for more than the
+// log's configuration asks for.
+func (q *commitJournal) flushNow() {
+	if q.last != nil {
+		q.flushBy, q.last.flushBy = 0, 0
+	}
+}
+
+// expire only makes the shard turn: a flush is due.
+func (q *commitJournal) expire(*shard) {}
+
+// startJournalFlush flushes what is written, if no flush is in flight and one is due. It
+// covers the frames whose write, and that of all before them, had completed (rule 2).
+func (s *shard) startJournalFlush() {
+	q := &s.journal
+	if q.flushing || q.writtenTo <= q.flushedTo || s.err != nil {
+		return
+	}
+	if q.flushBy > s.now {
+		if q.flushTimer.index == 0 || q.flushTimer.at > q.flushBy {
+			s.timers.set(&q.flushTimer, q.flushBy, q)
+		}
+		return
+	}
+	s.timers.clear(&q.flushTimer)
+	q.flushing, q.flushCovers, q.flushStarted = true, q.writtenTo, s.now
+	if s.faults.flushCoversInFlight.on() {
+		q.flushCovers = q.sequence - 1
+	}
+	q.flush = disk.Operation{Kind: disk.Flush, File: q.file, Owner: q}
+	s.submit(&q.flush)
+}
+
+// flushed takes a flush of the journal that the disk has finished.
+func (q *commitJournal) flushed() {
+	s := q.shard
+	took := s.since(q.flushStarted)
+	q.flushing = false
+	q.countCommit(took)
+	s.queue.policy.Flushed(took)
+	if err := q.flush.Err; err != nil {
+		s.poison(fmt.Errorf("cannot fsync the commit journal: %w", err))
+		return
+	}
+	for f := q.first; f != nil && f.sequence <= q.flushCovers; f = f.next {
+		f.durable = true
+	}
+	q.acknowledge()
+}
+
+// wroteDurably takes a frame that its own write has made durable.
+func (q *commitJournal) wroteDurably(f *frame) {
+	s := q.shard
+	f.durable = true
+	q.countCommit(s.since(f.measured.At))
+	for earlier := q.first; s.faults.durableCoversEarlier.on() && earlier != f; earlier = earlier.next {
+		earlier.durable = true
+	}
+	if s.faults.acknowledgeOutOfOrder.on() {
+		for i := range f.entries {
+			f.entries[i].log.entryDurable(&f.entries[i])
+		}
+		f.entries = f.entries[:0]
+	}
+	q.acknowledge()
+}
+
+func (q *commitJournal) countCommit(took time.Duration) {
+	c := &q.shard.counters
+	c.commits.Add(1)
+	c.commitNanos.Add(int64(took))
+	c.commitTimes.count(took)
+}
+
+// acknowledge releases the durable frames that no other frame precedes.
+func (q *commitJournal) acknowledge() {
+	for q.first != nil && q.first.durable && q.first.written {
+		f := q.first
+		q.flushedTo = f.sequence
+		if awaited := f.flushBy <= f.measured.At; awaited {
+			q.shard.queue.policy.Committed(q.shard.since(f.measured.At))
+		}
+		if q.first = f.next; q.first == nil {
+			q.last = nil
+		}
+		for i := range f.entries {
+			e := &f.entries[i]
+			e.log.entryDurable(e)
+		}
+		q.release(f)
+	}
+	q.flushBy = math.MaxInt64
+	for f := q.first; f != nil; f = f.next {
+		q.flushBy = min(q.flushBy, f.flushBy)
+	}
+}
+
+func (q *commitJournal) inFlight() scheduler.Journal {
+	return scheduler.Journal{Writing: q.writing, Flushing: q.flushing, Unsynced: q.lastPlain > q.flushedTo, QuickCommits: q.shard.queue.policy.QuickCommits()}
+}
+
+// combineFlush makes the write of f durable by itself if the policy wants that, and reports whether it did.
+func (q *commitJournal) combineFlush(f *frame, bytes int64) bool {
+	s := q.shard
+	if !q.durableWrites || f.flushBy > s.now || !q.inFlight().CombinesFlush(bytes) {
+		if f.flushBy <= s.now {
+			q.lastPlain = f.sequence
+		}
+		return false
+	}
+	flags := disk.Durable
+	var pending time.Duration
+	if oldest := q.first; oldest != nil && oldest.measured.Durable && !oldest.written {
+		pending = s.since(oldest.measured.At)
+	}
+	if s.queue.policy.RisksBlocking(pending) {
+		flags |= disk.MayBlock
+	}
+	for i := range f.ops {
+		f.ops[i].op.Flags = flags
+	}
+	return true
+}
+
+// Between trims, write-back goes in pieces of 32 to 256 KiB per log. It starts at once if the journal has at least 1
+// MiB per log, and otherwise at 10% usage.
+//
+// A deleted log keeps its entries until the deletion is durable, and its LOGID.deleted directory stays until they are
+// trimmed. Replay discards entries only with that proof.
+
+const (
+	// trimRetry is how long a trim that failed waits before the next one.
+	trimRetry = time.Second
+	// trimRepeat is how often it is said again that trims fail.
+	trimRepeat = time.Minute
+)
+
+// trimmer makes room in the journal (rule 8): it sees that segments have what the
+// oldest frames hold, flushes them all at once, records that in the checkpoint, and only
+// then lets the space be used again.
+//
+//	bytes due ─▶ written back (paced) ─▶ one syncfs ─▶ checkpoint ─▶ from rises
+type trimmer struct {
+	running  bool
+	notUntil time.Duration // after a failure
+	sayFrom  time.Duration // when a failure may be said again
+	age      timer
+	logs     logList // that the running trim waits for
+}
+
+// expire only makes the shard turn: the oldest frame is old now.
+func (t *trimmer) expire(*shard) {}
+
+// expectAge sees that the shard wakes up when the oldest frame gets old.
+func (t *trimmer) expectAge(s *shard) {
+	if t.age.index == 0 && len(s.journal.live) > 0 {
+		s.timers.set(&t.age, max(s.journal.live[0].at+plan.TrimAge, s.now+trimRetry), t)
+	}
+}
+
+// startTrim starts a trim when one is due.
+func (s *shard) startTrim() {
+	q := &s.journal
+	t := &q.trim
+	if !q.enabled() || t.running || s.err != nil || s.closed || s.ending || s.now < t.notUntil {
+		return
+	}
+	if bytes := q.ring().Trim(); bytes > 0 {
+		s.trimTo(q.from + uint64(bytes))
+	}
+}
+
+// trimTo starts the job that makes everything below a position superfluous.
+func (s *shard) trimTo(position uint64) {
+	q := &s.journal
+	q.trim.running = true
+	s.start("trim the journal", func(j *job) {
+		s.activity.Begin(stages.Trim, s.now) // its write-back and fsync are not operations of the job
+		defer func() { s.activity.End(stages.Trim, s.now) }()
+		err := q.runTrim(j, position)
+		q.trim.running = false
+		if err != nil && !isClosed(err) && s.err == nil {
+			q.trim.notUntil = s.now + trimRetry
+			s.timers.set(&q.trim.age, q.trim.notUntil, &q.trim)
+			if s.now >= q.trim.sayFrom {
+				q.trim.sayFrom = s.now + trimRepeat
+				s.logger.Error("no space to trim the journal: appends are rejected once it is full", "shard", s.number, "error", err)
+			}
+			s.shortOf(err)
+			return
+		}
+		q.trim.expectAge(s)
+	})
+}
+
+// shortOf takes that a lack of space keeps the journal from being trimmed: whoever waits for
+// that is refused, and may try again, until a checkpoint is written.
+func (s *shard) shortOf(err error) {
+	if isShortage(err) {
+		s.short = err
+		s.tail.released = true // those that starve hear of it
+	}
+}
+
+func (q *commitJournal) runTrim(j *job, position uint64) error {
+	s := q.shard
+	began := s.now
+	if s.short != nil {
+		// What is written back may wait for the checkpoint that found no space.
+		if err := s.checkpointer.checkpointNow(j); err != nil {
+			return err
+		}
+	}
+	i := sort.Search(len(q.live), func(i int) bool { return q.live[i].position >= position })
+	below := q.liveFrom + uint64(i)
+	logs := &q.trim.logs
+	defer logs.clear()
+	for l := range s.logs.all {
+		if l.entries.count > 0 && l.entries.front().sequence < below {
+			logs.push(l)
+			q.pace.demand(l, l.journaled.offset)
+		}
+	}
+	for l := range logs.all {
+		err := j.until(func() bool {
+			done := !s.holds(l) || l.completed.offset >= l.back.due || l.usable() != nil
+			return done || s.err != nil || s.short != nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if s.short != nil {
+		return s.short
+	}
+	for l := range logs.all {
+		if l.failed != nil && !l.closed() && s.err == nil {
+			// What is read back has to be there first.
+			err := j.until(func() bool {
+				q.flushNow() // nothing else may ask for the fsync of a relaxed log's frames
+				return !l.held(holdFrame) || s.err != nil
+			})
+			if err != nil {
+				return err
+			}
+			if s.err != nil {
+				break
+			}
+			if s.faults.forgetSpill.on() {
+				l.entries = deque[entryMark]{}
+			} else if err := q.spill(j, l); err != nil {
+				return err
+			}
+		}
+	}
+	if s.err != nil {
+		return s.err
+	}
+	if s.faults.trimBeforeSync.on() {
+		for l := range logs.all {
+			l.flushedTo(l.completed)
+		}
+	} else if err := s.syncEverything(j); err != nil {
+		return err
+	}
+	if err := s.checkpointer.checkpointNow(j); err != nil {
+		return err
+	}
+	s.counters.trims.Add(1)
+	s.counters.trimNanos.Add(int64(s.now - began))
+	return nil
+}
+
+// oldest is the sequence of the oldest frame that some log needs, or of the next
+// frame when none does.
+func (q *commitJournal) oldest() uint64 {
+	oldest := q.sequence
+	for _, logs := range [...]*logList{&q.shard.logs, &q.shard.deleting} {
+		for l := range logs.all {
+			if l.entries.count > 0 {
+				oldest = min(oldest, l.entries.front().sequence)
+			}
+		}
+	}
+	return oldest
+}
+
+// oldestUnwritten is oldest with the segments' writes in the place of their flushes: the
+// rule that is broken for a test.
+func (q *commitJournal) oldestUnwritten() uint64 {
+	oldest := q.sequence
+	for l := range q.shard.logs.all {
+		for i := range l.entries.count {
+			if e := l.entries.at(i); e.end > l.completed.offset {
+				oldest = min(oldest, e.sequence)
+				break
+			}
+		}
+	}
+	return oldest
+}
+
+// positionOf is where the frame of a sequence lies.
+func (q *commitJournal) positionOf(sequence uint64) uint64 {
+	if sequence >= q.sequence {
+		return q.head
+	}
+	return q.live[sequence-q.liveFrom].position
+}
+
+// releaseTo gives the space below a frame back to the ring. REQUIRES: the checkpoint on
+// disk says that nothing below it is needed.
+func (q *commitJournal) releaseTo(sequence uint64) {
+	if sequence <= q.liveFrom {
+		return
+	}
+	q.from = q.positionOf(sequence)
+	left := copy(q.live, q.live[sequence-q.liveFrom:])
+	q.live = q.live[:left]
+	q.liveFrom = sequence
+	q.shard.tail.released = true // appends that waited for room try again
+}
+
+// trimBelow returns when the checkpoint on disk needs no frame below sequence.
+func (q *commitJournal) trimBelow(j *job, sequence uint64) error {
+	s := q.shard
+	for q.enabled() && q.liveFrom < sequence {
+		switch {
+		case s.err != nil:
+			return s.err
+		case s.closing:
+			return ErrClosed
+		case s.now < q.trim.notUntil:
+			if err := j.sleep(trimRetry); err != nil {
+				return err
+			}
+		case !q.trim.running:
+			s.trimTo(q.positionOf(sequence))
+		}
+		if err := j.until(func() bool { return !q.trim.running || q.liveFrom >= sequence }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// trimAll makes the journal empty, for a close in order.
+func (q *commitJournal) trimAll(j *job) error {
+	s := q.shard
+	q.pace.hurry = true
+	for q.used() > 0 && s.err == nil {
+		// Together: while one is waited for the other must not begin again. What waits for a
+		// frame goes first: it would need another round.
+		err := j.until(func() bool {
+			q.flushNow()
+			return !q.trim.running && s.queue.queued() == 0 && q.first == nil || s.err != nil || s.short != nil
+		})
+		if err != nil {
+			return err
+		}
+		if s.short != nil {
+			return s.short // what is not in the journal goes to the segments
+		}
+		if q.used() == 0 || s.err != nil {
+			break
+		}
+		q.trim.running = true
+		err = q.runTrim(j, q.head)
+		q.trim.running = false
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// allowance says what write-back may write of a log.
+type allowance uint8
+
+const (
+	backNone allowance = iota
+	backFull           // full blocks
+	backAll            // up to logBack.due, the block that is not full too
+)
+
+// logBack is what write-back keeps of a log.
+type logBack struct {
+	allowed allowance
+	due     int64 // offset up to which its bytes must reach the segments
+}
+
+// writeBack writes to the segments what the journal has made durable, in large pieces
+// and no faster than needed: a flush is of the whole device, so whatever else the
+// device has to do makes commits slower (rule 14).
+type writeBack struct {
+	queue   logList // have journaled bytes to write back; oldest first
+	due     logList // those that a trim waits for
+	waiting logList // may write, and found the allowance used up
+
+	inFlight  int64 // bytes of write-back being written
+	allowance int64 // bytes that may be written now
+	at        time.Duration
+	timer     timer
+
+	now        plan.Pace // as of the last turn, and what follows from it
+	limits     scheduler.WriteBack
+	pieceBytes int64 // of a log gather before they are written back, as of the last frame
+	hurry      bool  // the shard closes
+
+	frameAt   time.Duration // when the last frame was submitted
+	idleTurns int           // since then
+
+	rate      int64 // bytes/s that enter the journal
+	rateAt    time.Duration
+	rateBytes int64
+}
+
+// rateWindow is the time over which the journal's rate is measured.
+const rateWindow = 50 * time.Millisecond
+
+// expire only makes the shard turn.
+func (p *writeBack) expire(*shard) {}
+
+// add queues a log that has got an entry.
+func (p *writeBack) add(l *Log) { p.queue.push(l) }
+
+// forget takes a log out of the queue once its segments have everything. While the journal is nearly empty, nothing else would.
+func (p *writeBack) forget(l *Log) { p.queue.remove(l) }
+
+// idle says that nothing waits to be written back now.
+func (p *writeBack) idle() bool { return p.due.count+p.waiting.count == 0 }
+
+// demand makes everything of l below offset due.
+func (p *writeBack) demand(l *Log, offset int64) {
+	l.back.due = max(l.back.due, offset)
+	if l.back.due > l.completed.offset {
+		p.due.push(l)
+	}
+}
+
+// writeBack lets logs write, as the pace allows.
+func (s *shard) writeBack() {
+	q := &s.journal
+	p := &q.pace
+	if p.queue.count+p.due.count+p.waiting.count == 0 || s.err != nil {
+		return
+	}
+	p.idleTurns++
+	now := &p.now
+	*now = plan.Pace{Ring: q.ring(), JournalRate: p.measure(s), Trimming: p.due.count+p.waiting.count > 0, Hurry: p.hurry}
+	now.KeepUp = p.pieceBytes >= plan.PieceBytes // waiting would not make the writes larger
+	p.refill(s)
+	p.serve(s, &p.waiting, func(*Log) {})
+	p.serve(s, &p.due, func(l *Log) { l.back.allowed = backAll })
+	if p.due.count == 0 {
+		p.serve(s, &p.queue, func(l *Log) {
+			if l.back.allowed == backNone && l.journaled.total-l.writes.submitted.total >= p.pieceBytes && !l.defersCheckpoint() {
+				l.back.allowed = backFull
+			}
+		})
+	}
+	if p.due.count+p.waiting.count > 0 && p.allowance <= 0 {
+		wait := time.Duration(float64(-p.allowance+p.pieceBytes) / float64(max(p.limits.Rate, 1)) * float64(time.Second))
+		s.timers.set(&p.timer, s.now+max(wait, 200*time.Microsecond), p)
+	}
+}
+
+// measure returns how fast bytes enter the journal.
+func (p *writeBack) measure(s *shard) int64 {
+	if dt := s.now - p.rateAt; dt >= rateWindow {
+		bytes := s.counters.frameBytes.Load()
+		rate := int64(float64(bytes-p.rateBytes) / dt.Seconds())
+		p.rate = (p.rate + rate) / 2
+		p.rateAt, p.rateBytes = s.now, bytes
+	}
+	return p.rate
+}
+
+// refill adds what the time since the last call allows.
+func (p *writeBack) refill(s *shard) {
+	p.limits = s.queue.policy.WriteBack(p.now)
+	p.allowance += int64(float64(p.limits.Rate) * (s.now - p.at).Seconds())
+	p.allowance = min(p.allowance, p.limits.Burst)
+	p.at = s.now
+}
+
+// Beside no commit for this long, or for so many turns where the clock stands still,
+// what a trim waits for is written back one write at a time whatever the allowance is.
+const (
+	quietTime  = 2 * time.Millisecond
+	quietTurns = 64
+)
+
+// quiet says whether there is nobody whom a write would slow down. Between two commits
+// of one producer there is: the next one is about to come.
+func (p *writeBack) quiet(s *shard) bool {
+	q := &s.journal
+	return q.writing == 0 && !q.flushing && (s.now-p.frameAt >= quietTime || p.idleTurns >= quietTurns)
+}
+
+// spent says whether nothing more may be written now.
+func (p *writeBack) spent(s *shard) bool {
+	withinPace := p.allowance > 0 && p.inFlight < p.limits.InFlight
+	disturbsNobody := p.inFlight == 0 && p.now.Trimming && p.quiet(s)
+	return !withinPace && !disturbsNobody || !s.queue.admits(s, fromWriteBack)
+}
+
+// serve takes logs from a list, oldest first, while something may be written.
+func (p *writeBack) serve(s *shard, list *logList, admit func(l *Log)) {
+	for range list.count { // a log may add itself again, for the next call
+		if p.spent(s) {
+			return
+		}
+		l := list.pop()
+		admit(l)
+		if l.usable() == nil && l.back.allowed != backNone {
+			l.submitWrites()
+		}
+	}
+}
+
+// allow reports whether the log may write back a piece now. Otherwise it is called again when it may.
+func (p *writeBack) allow(l *Log) bool {
+	if !p.spent(l.shard) {
+		return true
+	}
+	p.waiting.push(l)
+	return false
+}
+
+func (p *writeBack) spend(bytes int64) {
+	p.allowance = max(p.allowance-bytes, -p.limits.Burst)
+	p.inFlight += bytes
 }
