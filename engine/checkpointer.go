@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"sort"
 	"time"
 
 	"ringlog/engine/disk"
@@ -12,6 +14,7 @@ import (
 	"ringlog/engine/scheduler"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
+	"ringlog/record"
 )
 
 const (
@@ -588,4 +591,285 @@ func parseLogID(name string) (id LogID, ok bool) {
 	}
 	n, err := hex.Decode(id[:], []byte(name))
 	return id, err == nil && n == len(id) && id.String() == name
+}
+
+// A checkpoint lists all logs of a shard. A program that creates, truncates or deletes one log after another would pay
+// for one each time, so Options.AmortizeCheckpoints makes such operations share them.
+
+// amortizedFrom is the size of a checkpoint from which deletions wait for each other.
+const amortizedFrom = 16 << 10
+
+// defersCheckpoint reports whether the log should stay in the journal, because its next segment write would need a
+// checkpoint that is larger than the write. The next trim of the journal writes one for all such logs.
+func (l *Log) defersCheckpoint() bool {
+	s := l.shard
+	return s.options.AmortizeCheckpoints && (l.writes.unrecorded || l.awaitsEpochCheckpoint()) && l.unsubmitted() < s.reserve.stored
+}
+
+// manifestCoversEpochs reports whether the log was truncated since the last checkpoint, and its manifest has every epoch.
+// Recovery then takes the epochs from the manifest alone: see segment.CheckpointLog.EpochHistory.
+func (l *Log) manifestCoversEpochs() bool {
+	recorded := l.writes.epochs
+	return l.shard.options.AmortizeCheckpoints && recorded.enabled && recorded.gen < l.gen && l.epochVersion().certain && !l.hasUnsavedEpochs()
+}
+
+// gatherDeletions waits for further deletions before the one at hand trims the journal, and lets that trim cover them.
+func (k *checkpointer) gatherDeletions(j *job, r *removal) error {
+	s := j.shard
+	if !s.options.AmortizeCheckpoints || s.reserve.stored < amortizedFrom || s.journal.liveFrom >= r.sequence {
+		return nil
+	}
+	err := j.sleep(s.options.CheckpointInterval)
+	r.sequence = s.journal.sequence
+	return err
+}
+
+// dropOutdatedCheckpoint stops relying on the checkpoint's limit and recent epochs if the batches at from show that it is
+// older than the segment, as after a restore. Its durable end still holds. read is what the scan has read at from.
+// REQUIRES: the journal does not have the batch at from.
+func (r *recovery) dropOutdatedCheckpoint(j *job, f *segmentFile, from mark, read record.Batch) (dropped bool, err error) {
+	c := &r.checkpoint
+	if r.hasCheckpoint && (c.Unproven || from.offset < c.Durable) {
+		return false, nil
+	}
+	limit := f.prepared
+	if r.hasCheckpoint && c.Segment == f.BaseOffset {
+		limit = min(limit, c.Limit)
+	}
+	hasHeader := len(read) >= record.HeaderBytes && read.Magic() == record.Magic && read.BaseOffset() == from.offset
+	if !hasHeader && (from.position+record.HeaderBytes <= limit || limit == f.prepared) {
+		return false, nil // most logs end so, which must cost no read
+	}
+	// Corruption may raise the epoch of one batch, but not those of several and of all that follow them.
+	next, lowest := from.offset, Epochs(r.epochs).Last()+1
+	var w walker
+	_, _, err = w.walk(j, f, from.position, f.prepared, func(batch record.Batch, at int64) bool {
+		if batch.BaseOffset() != next {
+			return false
+		}
+		passesLimit, newEpoch := at+int64(len(batch)) > limit, r.epochsComplete && batch.LeaderEpoch() >= lowest
+		if at == from.position {
+			lowest = batch.LeaderEpoch()
+		}
+		next, dropped = batch.LastOffset()+1, passesLimit || newEpoch && at > from.position
+		return newEpoch && !passesLimit
+	})
+	if err != nil {
+		return false, err
+	}
+	if w.release(); dropped {
+		r.epochsComplete, c.Recent, c.Limit = false, nil, noLimit
+		r.log.shard.logger.Warn("the recovery checkpoint is older than a log: scanning the rest without it", "log", r.log.label, "from", from.offset)
+	}
+	return dropped, nil
+}
+
+const checkpointRetryMin = 100 * time.Millisecond
+
+// checkpointRetry repeats a checkpoint that writes wait for after a shortage. The pause doubles until the periodic
+// checkpoint comes sooner.
+type checkpointRetry struct {
+	pause time.Duration // 0 after a success
+	timer timer
+}
+
+func (r *checkpointRetry) expire(s *shard) {
+	if r.pause > 0 {
+		r.pause *= 2
+		s.checkpointer.wantCheckpoint(s)
+	}
+}
+
+func (r *checkpointRetry) schedule(s *shard) {
+	if r.pause = max(r.pause, checkpointRetryMin); r.pause < s.options.CheckpointInterval {
+		s.timers.set(&r.timer, s.now+r.pause, r)
+	}
+}
+
+// A batch's checksum does not cover its leader epoch, so a segment gets no batch before the shard's checkpoint has that
+// epoch (rule 19). The journal and the staging file need not wait: their checksums cover it.
+//
+// A restored checkpoint may lack the newest epochs. Recovery drops its history if, above its durable end, two or more
+// intact batches in a row have later epochs and no batch of a known epoch follows them. A single such batch looks like
+// corruption and is quarantined.
+
+// EnableEpochCheckpoints makes recovery independent of the leader epochs in batch headers. Older releases cannot read
+// such checkpoints, so the caller must first make sure that they reject the directory. It stays on after a restart.
+func (e *Engine) EnableEpochCheckpoints() { e.epochCheckpoints.Store(true) }
+
+// epochVersion identifies a state of an open log's epochs, which only grow within a generation.
+type epochVersion struct {
+	enabled bool
+	certain bool // no epoch is a guess
+	gen     uint64
+	last    int32
+}
+
+func (l *Log) epochVersion() epochVersion {
+	if !l.shard.engine.epochCheckpoints.Load() {
+		return epochVersion{}
+	}
+	r := &l.replication
+	guessed := len(l.side.epochsGuessed) > 0 || r.epochUnconfirmed && (r.enabled || l.epochLead < 0)
+	return epochVersion{enabled: true, certain: !guessed, gen: l.gen, last: l.lastEpoch()}
+}
+
+// awaitsEpochCheckpoint reports whether segment writes must wait for a checkpoint. They also do after the log is
+// opened, because the old entry may have epochs whose batches were lost.
+func (l *Log) awaitsEpochCheckpoint() bool {
+	return l.writes.epochs != l.epochVersion() && !l.manifestCoversEpochs()
+}
+
+// storedEpochs returns the epochs that a recovery may need: those from the durable start offset on.
+func (l *Log) storedEpochs() []segment.Epoch {
+	if len(l.side.epochsPruned) == 0 {
+		return l.epochs
+	}
+	return slices.Concat(l.side.epochsPruned, l.epochs)
+}
+
+// loadCheckpoint takes the log's checkpoint entry and its epoch history.
+func (r *recovery) loadCheckpoint() {
+	r.checkpoint, r.hasCheckpoint = r.log.shard.checkpointer.checkpointOf(r.log, r.manifest)
+	r.epochs, r.epochsComplete = r.checkpoint.EpochHistory(r.manifest)
+}
+
+// noteReplayedEpoch takes the epoch of a batch from the journal, which may be newer than the checkpoint.
+func (r *recovery) noteReplayedEpoch(batch record.Batch) {
+	if r.epochsComplete && (epochAt(r.epochs, batch.BaseOffset()+1) != batch.LeaderEpoch() || epochAt(r.epochs, batch.LastOffset()+1) != batch.LeaderEpoch()) {
+		r.epochs = segment.WithEpoch(r.epochs, segment.Epoch{Epoch: batch.LeaderEpoch(), Start: batch.BaseOffset()})
+	}
+}
+
+// keepEpochHistory passes the history on to the checkpoint entry that replaces the journal.
+func (r *recovery) keepEpochHistory() {
+	if r.epochsComplete {
+		r.logReplay.result.SetEpochHistory(r.epochs)
+	}
+}
+
+// dropOutdatedEpochs makes recovery read epochs from the batch headers if a checkpoint is lost or was replaced by an
+// older one. The remaining entries may then be older than the segments, because logs move between shards.
+func (m *journalReplay) dropOutdatedEpochs() {
+	if len(m.unreliableCheckpoints()) > 0 {
+		for i := range m.shard.checkpointer.loaded {
+			m.shard.checkpointer.loaded[i].Recent = nil
+		}
+	}
+}
+
+// epochSavePause spreads the manifest writes of a shard after a failover of many partitions.
+const epochSavePause = 100 * time.Millisecond
+
+// epochSaver writes new leader epochs to the manifests in the background. That keeps the checkpoint small. Without
+// EnableEpochCheckpoints only the batches have them until then, outside their checksums.
+type epochSaver struct {
+	queue logList
+	timer timer
+}
+
+// start queues the logs with unsaved epochs, unless the previous round is still running.
+func (e *epochSaver) start(s *shard) {
+	if e.queue.count > 0 {
+		return
+	}
+	for l := range s.logs.all {
+		if l.hasUnsavedEpochs() {
+			e.queue.push(l)
+		}
+	}
+	e.schedule(s)
+}
+
+func (e *epochSaver) schedule(s *shard) {
+	pause := epochSavePause
+	if s.saturated() || s.stage.large() { // each save commits the metadata of all busy files, twice
+		pause *= 20
+	}
+	if e.queue.count > 0 {
+		s.timers.set(&e.timer, s.now+pause, e)
+	}
+}
+
+func (e *epochSaver) expire(s *shard) {
+	for e.queue.count > 0 {
+		l := e.queue.pop()
+		if s.owns(l) && !s.closing && l.hasUnsavedEpochs() && l.lastEpochIsDurable() && !s.outOfSpace() {
+			l.remember()
+			break
+		}
+	}
+	e.schedule(s)
+}
+
+func (l *Log) hasUnsavedEpochs() bool { return !slices.Equal(l.epochs, l.side.epochsSaved) }
+
+// lastEpochIsDurable reports whether a batch of the last epoch would survive a crash. Older releases lack forgetLostEpochs.
+func (l *Log) lastEpochIsDurable() bool { return l.epochAt(l.durable) == l.lastEpoch() }
+
+// forgetLostEpochs removes the epochs whose batches a crash has lost from the manifest. Their offsets may get another
+// epoch now, which the next recovery would take for corruption.
+func (r *recovery) forgetLostEpochs(j *job) error {
+	l := r.log
+	if l.quarantine != nil || !slices.ContainsFunc(l.side.epochsSaved, func(e segment.Epoch) bool { return e.Start >= l.next.offset }) {
+		return nil
+	}
+	return r.replaceManifest(j)
+}
+
+// removalQueue holds the pending removals, each list in the order in which they are due.
+type removalQueue struct{ files, directories []removal }
+
+func (q *removalQueue) empty() bool { return len(q.files)+len(q.directories) == 0 }
+
+func (q *removalQueue) add(r removal) {
+	list := &q.files
+	if r.whole {
+		list = &q.directories
+	}
+	at := sort.Search(len(*list), func(i int) bool { return (*list)[i].after > r.after })
+	*list = slices.Insert(*list, at, r)
+}
+
+// take removes and returns a removal that is due, or else returns a positive wait. When space is tight, all
+// are due at once. REQUIRES: the queue is not empty.
+func (q *removalQueue) take(now time.Duration, tight func() bool) (r removal, wait time.Duration) {
+	list := &q.files
+	if len(q.files) == 0 || len(q.directories) > 0 && q.directories[0].after < q.files[0].after {
+		list = &q.directories
+	}
+	if r = (*list)[0]; r.after > now && !tight() {
+		return removal{}, r.after - now
+	}
+	(*list)[0], *list = removal{}, (*list)[1:]
+	return r, 0
+}
+
+// rootSync lets the logs that are created or deleted at the same time share an fsync of the shard's directory.
+type rootSync struct {
+	lock    jobLock
+	started uint64
+	ended   uint64
+	failed  uint64 // the number of the last one that failed
+	err     error  // of that one
+}
+
+// sync returns after an fsync that began after the call.
+func (r *rootSync) sync(j *job) error {
+	needed := r.started + 1
+	if err := r.lock.lock(j); err != nil {
+		return err
+	}
+	defer r.lock.unlock(j.shard)
+	if r.ended < needed {
+		r.started++
+		if err := j.simple(disk.SyncDirectory, "."); err != nil {
+			r.failed, r.err = r.started, err
+		}
+		r.ended = r.started
+	}
+	if r.failed >= needed {
+		return r.err
+	}
+	return nil
 }
