@@ -1,14 +1,19 @@
 package engine
 
 import (
+	"cmp"
+	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"time"
 
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
+	"ringlog/record"
 )
 
 // startRetention starts a job that rolls and deletes what is due, if anything is.
@@ -451,4 +456,372 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	}
 	s.engine.assigned.forget(id, s.volume)
 	return nil
+}
+
+// Partitions that were created together reach segment.ms and retention.ms together. Each roll or deletion takes a dozen
+// file operations, and a thousand of them at once would delay every append of the shard. So after a small burst, logs
+// wait in a queue, and keep appending to their old segment meanwhile.
+//
+// The queue drains within half of Options.RetentionInterval, and a shard that can have a queue checks its logs twice in
+// that interval. Nothing is therefore later than the interval promises.
+
+const (
+	// retentionBurst is how many logs may roll or delete by time at once.
+	retentionBurst = 32
+	// retentionPause separates the others.
+	retentionPause = 25 * time.Millisecond
+)
+
+// retentionQueue paces a shard's rolls and deletions by time.
+type retentionQueue struct {
+	logs   logList
+	freeAt time.Duration // when the work admitted so far has had its pauses
+	timer  timer
+}
+
+// admit reports whether l may roll or delete now. Otherwise its retention is started when its turn comes.
+func (q *retentionQueue) admit(l *Log) bool {
+	s := l.shard
+	if s.logs.count <= retentionBurst || q.logs.count == 0 && q.take(s) {
+		return true
+	}
+	if l.held(holdRetention) { // it is having its turn
+		return false
+	}
+	if q.logs.count == 0 {
+		s.timers.set(&q.timer, s.now+q.pause(s), q)
+	}
+	q.logs.push(l)
+	return false
+}
+
+// take uses up one turn, if there is one.
+func (q *retentionQueue) take(s *shard) bool {
+	pause := q.pause(s)
+	if q.freeAt-s.now >= retentionBurst*pause {
+		return false
+	}
+	q.freeAt = max(q.freeAt, s.now) + pause
+	return true
+}
+
+func (q *retentionQueue) pause(s *shard) time.Duration {
+	return max(min(retentionPause, s.options.RetentionInterval/2/time.Duration(s.logs.count+1)), time.Microsecond)
+}
+
+func (q *retentionQueue) expire(s *shard) {
+	for q.logs.count > 0 && q.take(s) {
+		l := q.logs.pop()
+		if !s.closing {
+			l.startRetention()
+		}
+	}
+	if q.logs.count > 0 {
+		s.timers.set(&q.timer, s.now+q.pause(s), q)
+	}
+}
+
+// segmentMillis is segment.ms less the active segment's jitter, which is random but the same after a restart.
+func (l *Log) segmentMillis() int64 {
+	c := &l.config
+	millis := min(c.SegmentMillis, c.uncompactedSpanMillis())
+	if c.SegmentJitterMillis <= 0 {
+		return millis
+	}
+	seed := binary.LittleEndian.Uint64(l.id[:]) ^ binary.BigEndian.Uint64(l.id[len(l.id)-8:])
+	random := rand.NewPCG(seed, uint64(l.active.BaseOffset)).Uint64()
+	return millis - int64(random%uint64(min(c.SegmentJitterMillis, millis)))
+}
+
+// RetentionView is a log as retention sees it at one moment.
+type RetentionView struct {
+	Retain plan.Retain
+	// Segments include the active one.
+	Segments []plan.Retained
+	// Suspended says that expiry is paused with PauseRetention.
+	Suspended bool
+}
+
+// RetentionOutcome is the start offset and the size with which retention left a log.
+type RetentionOutcome struct{ Start, Bytes int64 }
+
+// LastRetention returns the outcome of the last deletion by the log's own retention since it was opened, or zero. It is
+// safe for use by any goroutine.
+func (l *Log) LastRetention() RetentionOutcome {
+	if outcome := l.usage.retained.Load(); outcome != nil {
+		return *outcome
+	}
+	return RetentionOutcome{}
+}
+
+// ViewRetention returns what a follower needs to review a deletion by its leader.
+func (e *Engine) ViewRetention(ctx context.Context, id LogID) (RetentionView, error) {
+	views := make(chan RetentionView, 1) // the job can outlast ctx
+	err := e.onLog(ctx, id, func(_ *job, l *Log) error {
+		if err := l.usable(); err != nil {
+			return err
+		}
+		view := RetentionView{Retain: l.retainPlan(), Suspended: l.shard.pauses(PauseRetention)}
+		for _, f := range l.segments {
+			s := f.retained()
+			if s.MaxTimestamp = f.maxTimestamp(); f == l.active {
+				s.NextOffset = l.next.offset
+			}
+			view.Segments = append(view.Segments, s)
+		}
+		views <- view
+		return nil
+	})
+	if err != nil {
+		return RetentionView{}, err
+	}
+	return <-views, nil
+}
+
+// drop takes the segments from the i-th on out of the log.
+func (r *recovery) drop(j *job, i int, end mark) error {
+	l := r.log
+	if r.logReplay != nil {
+		r.logReplay.resolve(l.gen, end.offset)
+	}
+	gone := l.segments[i:]
+	stay := r.hasCheckpoint && r.checkpoint.Durable > end.offset || r.logReplay != nil && (r.logReplay.highest > end.offset || r.logReplay.problem != nil)
+	if !stay {
+		err := r.keepTail(j, end, end.segment.prepared, gone)
+		if stay = r.postponesTail(err); err != nil && !stay {
+			return err
+		}
+	}
+	if stay {
+		l.setEnd(end) // it will be fenced, or opening drops them: touch nothing
+		l.active = end.segment
+		l.segments = l.segments[:i]
+		return nil
+	}
+	r.sayDropped(j, end, gone[len(gone)-1])
+	l.segments = l.segments[:i:i]
+	l.active = end.segment
+	l.setEnd(end)
+	r.dropped = true
+	if r.logReplay != nil { // it has learned none, and the checkpoint says up to where the manifest has them all
+		l.epochs = nil
+		l.takeEpochs(r.epochs, end.offset)
+	}
+	if err := r.replaceManifest(j); err != nil {
+		return err
+	}
+	for _, f := range gone {
+		if err := l.removeSegment(j, f); err != nil {
+			return err
+		}
+	}
+	return l.syncDirectory(j)
+}
+
+// sayDropped says which offsets a log loses with the segments behind a place where it ends. After a power cut they are of
+// records that nobody was told of; behind damage that looks the same they may be others.
+func (r *recovery) sayDropped(j *job, end mark, last *segmentFile) {
+	to := last.BaseOffset
+	var w walker
+	_, _, err := w.walk(j, last, 0, last.prepared, func(batch record.Batch, _ int64) bool {
+		if batch.BaseOffset() != to {
+			return false
+		}
+		to = batch.LastOffset() + 1
+		return true
+	})
+	if err == nil { // else it says what was seen
+		w.release()
+	}
+	r.log.shard.logger.Warn("log truncated, with all later segments, at an incomplete batch left by power loss",
+		"log", r.log.label, "file", end.segment.path(), "from", end.offset, "to", to-1, "error", r.whyStopped())
+}
+
+// Retention deletes whole segments, so one record can hold a segment of trimmed ones. With LogConfig.FreeTrimmed, that
+// space returns in three ways:
+//
+//   - Segments end early on a small or filling disk, so that the next one has room before the last is trimmed.
+//   - An active segment that is mostly trimmed is rolled (plan.Trimmed).
+//   - If it still has records then, it is rewritten like a patched segment: one empty batch takes the place of the
+//     trimmed ones, and the others are copied unchanged.
+
+// rewriteRetry follows a rewrite that has failed for another reason than a shortage.
+const rewriteRetry = time.Minute
+
+// logTrimmed is a log's state for LogConfig.FreeTrimmed.
+type logTrimmed struct {
+	start, end   activity
+	segmentBytes int64 // see plan.Budget.SegmentBytes; 0 if unknown
+	found        mark  // the last result of trimmedEnd, which outlasts the segment's index
+	foundFor     int64 // the start offset then
+	retryAt      time.Duration
+}
+
+// activity tells from polls of an offset whether it has moved lately.
+type activity struct {
+	offset  int64
+	quietAt time.Duration
+}
+
+func (a *activity) quiet(offset int64, now time.Duration) bool {
+	if offset != a.offset {
+		a.offset, a.quietAt = offset, now+plan.QuietAfter
+	}
+	return now >= a.quietAt
+}
+
+// segmentBytes returns the size at which the active segment ends.
+func (l *Log) segmentBytes() int64 {
+	if !l.config.FreeTrimmed || l.trimmed.segmentBytes == 0 {
+		return l.config.SegmentBytes
+	}
+	return min(l.config.SegmentBytes, max(l.trimmed.segmentBytes, l.active.prepared))
+}
+
+// trimmedEnd returns a place in f below which all batches are trimmed durably. ok is false if that needs its index.
+func (l *Log) trimmedEnd(f *segmentFile) (end mark, ok bool) {
+	t := &l.trimmed
+	switch {
+	case l.startDurable >= f.NextOffset:
+		return f.end(), true
+	case f.index != nil:
+		position, offset := f.index.Find(l.startDurable)
+		t.found, t.foundFor = mark{segment: f, position: position, offset: offset}, l.startDurable
+	}
+	return t.found, t.found.segment == f && t.foundFor == l.startDurable
+}
+
+// trimmedPlan describes f. Without its index it assumes that a rewrite is worthwhile, and leaves the decision to that.
+func (l *Log) trimmedPlan(f *segmentFile) plan.Trimmed {
+	if !l.config.FreeTrimmed || l.startDurable <= f.BaseOffset {
+		return plan.Trimmed{}
+	}
+	end, ok := l.trimmedEnd(f)
+	if !ok {
+		end = f.end()
+	}
+	s := l.shard
+	return plan.Trimmed{
+		Bytes: end.position, KeptBytes: f.Bytes - end.position,
+		Age:      time.Duration(s.nowMillis-f.CreatedMillis) * time.Millisecond,
+		QuietEnd: l.trimmed.end.quiet(l.next.offset, s.now), QuietStart: l.trimmed.start.quiet(l.startDurable, s.now),
+		Short: s.now < s.relief.shortUntil || s.space.low,
+	}
+}
+
+// trimmedExcess returns how much of the unused space of f a trimmed log does not need at its write rate.
+func (l *Log) trimmedExcess(f *segmentFile) int64 {
+	if !l.config.FreeTrimmed || l.start == 0 {
+		return 0
+	}
+	allowed := int64(plan.ReservedMin)
+	if !l.trimmed.end.quiet(l.next.offset, l.shard.now) {
+		allowed = l.space.rate.Step(l.shard.now, l.next.total)
+	}
+	if unused := f.unusedBytes(); unused > 2*allowed {
+		return unused - allowed
+	}
+	return 0
+}
+
+// rewriteDue reports whether the first segment should be rewritten without its trimmed batches.
+func (l *Log) rewriteDue() bool {
+	f, s := l.segments[0], l.shard
+	t := l.trimmedPlan(f)
+	if !t.RewriteDue() || f == l.active || !l.segments[1].named || l.startDurable >= f.NextOffset {
+		return false
+	}
+	fits := !s.space.known || t.KeptBytes <= s.space.free-s.space.min/2 // see watermark.borrow
+	return fits && s.now >= l.trimmed.retryAt && len(l.corruptRangesOf(f)) == 0
+}
+
+// rewriteQueue rewrites one segment of a shard at a time, which bounds the descriptors and the extra space.
+type rewriteQueue struct {
+	logs    logList // the first one stays while it is rewritten
+	running bool
+}
+
+func (q *rewriteQueue) add(l *Log) {
+	s := l.shard
+	q.logs.push(l)
+	if q.running {
+		return
+	}
+	q.running = true
+	s.startWork(stages.Deletion, "rewrite trimmed segments", func(j *job) {
+		for q.logs.count > 0 && !j.abandoned {
+			l := q.logs.front()
+			if s.mayMaintain(l) && !l.held(holdRewrite) && l.rewriteDue() {
+				l.rewriteTrimmed(j)
+			}
+			if q.logs.front() == l { // otherwise it has left the shard
+				q.logs.pop()
+			}
+		}
+		q.running = false
+	})
+}
+
+func (l *Log) rewriteTrimmed(j *job) {
+	s := l.shard
+	p := patcher{repair: &repair{cleanPass: cleanPass{log: l, job: j, view: l.view()}}, segment: l.segments[0]}
+	p.mayNotRepair = func() error {
+		if !s.mayMaintain(l) {
+			return errCleanStopped
+		}
+		return nil
+	}
+	j.urgent = func() bool { return p.stopped() != nil || s.spaceRunsOut() }
+	l.hold(holdJob)
+	l.hold(holdRewrite) // a truncation waits for this
+	err := p.dropTrimmed()
+	l.release(holdRewrite)
+	l.release(holdJob)
+	if err != nil && !isClosed(err) && !isPreempted(err) {
+		l.trimmed.retryAt = s.now + noSpaceRetry
+		if !isShortage(err) {
+			l.trimmed.retryAt = s.now + rewriteRetry
+			s.logger.Warn("cannot free the space of trimmed records", "log", l.label, "error", err)
+		}
+	}
+}
+
+// dropTrimmed replaces the segment by one without its trimmed batches.
+func (p *patcher) dropTrimmed() error {
+	l, f := p.log, p.segment
+	if err := p.settleDoubt(); err != nil {
+		return err
+	}
+	if err := p.seal(f); err != nil {
+		return err
+	}
+	x, err := l.indexOf(p.job, f)
+	if err = cmp.Or(p.stopped(), err); err != nil || !l.rewriteDue() {
+		return err
+	}
+	position, offset := x.Find(l.startDurable)
+	marker := segment.PassName(f.BaseOffset, l.cleaning.pass+1, segment.LogSuffix) + segment.NewSuffix
+	if err := p.createMarker(marker); err != nil {
+		return err
+	}
+	keep, err := false, p.copyKept(mark{position: position, offset: offset})
+	if err == nil {
+		keep, err = p.swap([]*segmentFile{f}, p.file.summary([]*segmentFile{f}, f.HorizonMillis), false)
+	}
+	return p.endRewrite(marker, keep, err)
+}
+
+// copyKept writes the new file, which has the batches from a place on.
+func (p *patcher) copyKept(from mark) error {
+	f := p.segment
+	if err := p.file.create(p.job, p.log, f.BaseOffset); err != nil {
+		return err
+	}
+	if err := p.putGap(f.BaseOffset, from.offset); err != nil {
+		return err
+	}
+	if err := cmp.Or(p.copyIntact(from, f.end()), p.check(f)); err != nil {
+		return err
+	}
+	return p.file.finish(&p.cleanPass)
 }
