@@ -17,6 +17,14 @@ import (
 	"ringlog/record"
 )
 
+// The checkpointer writes a shard's recovery checkpoint, and starts its other periodic work.
+//
+// Invariants:
+//
+//   - An entry never claims more than was durable when the checkpoint was built.
+//   - A higher write limit takes effect, and journal space is released, only once the checkpoint is durable.
+//   - A log that recovery has quarantined keeps its previous entry, which is the evidence of its loss.
+
 const (
 	deletedSuffix = ".deleted"
 	// removeRate is how slowly freed space goes back: where the file system discards,

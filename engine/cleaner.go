@@ -21,6 +21,14 @@ import (
 	"ringlog/record"
 )
 
+// The cleaner compacts logs. Package compact decides what is due.
+//
+// Invariants:
+//
+//   - A shard runs one pass at a time. The pass counts a holdRewrite, so a truncation or a move waits for its end.
+//   - A pass stops as soon as its view is overtaken or Log.mayNotClean objects, and begins again later.
+//   - The offsets of a segment stay contiguous: fillers take the place of removed batches.
+
 const (
 	// cleanRetryMin and cleanRetryMax bound how long a log that could not be compacted waits for the
 	// next try: twice as long each time.
@@ -405,8 +413,8 @@ func (p *cleanPass) sleep(d time.Duration) error {
 //	map keys of the dirty part ─▶ each group of segments: copy what stays ─▶ flush ─▶ swap ─▶ "cleaned"
 //
 // The log goes on meanwhile; what the pass reads is sealed. It holds the log's metaLock only
-// while a group is swapped, and memory of the cold pool only while it reads a segment
-// (clean_ahead.go). A crash leaves each group as it was or as it became, in order: what is older is
+// while a group is swapped, and memory of the cold pool only while it reads a segment.
+// A crash leaves each group as it was or as it became, in order: what is older is
 // rid of its superseded records before what has superseded them can go.
 //
 // Retention does not wait for a pass. If it deletes segments, the pass keeps its key map and its swaps, and gives up

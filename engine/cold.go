@@ -17,6 +17,13 @@ import (
 	"ringlog/record"
 )
 
+// Cold reads fetch the records that are no longer in the tail.
+//
+// Invariants:
+//
+//   - What they read never enters the tail cache, so a lagging consumer cannot evict the records of a current one.
+//   - Segments are read within a view (view.go), so a read that a truncation or compaction has overtaken is discarded.
+
 const (
 	// coldWorkersMax bounds the reads that are served from disk at a time; the others wait in order.
 	coldWorkersMax = 48
@@ -67,7 +74,7 @@ type coldWorker struct {
 	read    *Read     // that it serves
 	stream  *stream   // that it reads ahead for
 	loading fileRange // see load
-	scout   stream    // see readahead_scout.go
+	scout   stream    // see readahead.go
 	sharers []*job    // wait for that
 
 	hitBytes int64 // of the current part, from the cache

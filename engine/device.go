@@ -10,6 +10,12 @@ import (
 	"ringlog/internal/base/stages"
 )
 
+// The device watch measures how long a shard's disk operations and writes wait.
+//
+// Invariants:
+//
+//   - An overloaded disk rejects only appends that still wait for room, and so have no offset yet.
+
 const (
 	// SlowAfter is for how long a device may leave an operation without an answer before that is said.
 	SlowAfter = 5 * time.Second

@@ -25,13 +25,21 @@ import (
 	"ringlog/record"
 )
 
+// A disk move copies a log to another disk while the log is in use.
+//
+// Invariants:
+//
+//   - At most one directory has the log's own name, and it has every acknowledged record.
+//   - The switch happens only at rest (Log.atRest). Requests wait meanwhile, in order, and a pause that takes too long is given up.
+//   - If it is unknown whether a rename has happened, the log is poisoned.
+
 // A log moves to another disk in a job on its shard. It keeps its *Log, its replica and its waiting requests.
 //
-//	copy      target: LOGID.TOKEN.future, in rounds while the log runs            disk_move_copy.go
-//	pause     requests wait; the rest and log.meta are copied and synced          disk_move_switch.go
+//	copy      target: LOGID.TOKEN.future, in rounds while the log runs
+//	pause     requests wait; the rest and log.meta are copied and synced
 //	commit    source: LOGID ─▶ LOGID.TOKEN.moved
 //	promote   target: LOGID.TOKEN.future ─▶ LOGID; the log resumes on the target's shard
-//	discard   source: LOGID.TOKEN.moved ─▶ LOGID.TOKEN.stale ─▶ removed           disk_move_recover.go
+//	discard   source: LOGID.TOKEN.moved ─▶ LOGID.TOKEN.stale ─▶ removed
 //
 // Each rename is durable before the next step, so at most one directory is named LOGID, and it has every
 // acknowledged record. Startup promotes a future directory only if it finds the moved one with the same token.

@@ -5,14 +5,14 @@
 //
 // # Ownership
 //
-// A shard owns a disk.Disk and the logs on it. Everything of a shard belongs to
-// the goroutine that calls its turn: the loop of an [Engine], locked to its
-// thread, or a test's own goroutine through a [Stepper]. Other goroutines send
+// A shard owns a disk.Disk and the logs on it. One goroutine at a time runs a shard's state. Usually that is the loop
+// of an [Engine], locked to its thread, or a test's own goroutine through a [Stepper]. While a shard sleeps, it can lend
+// its state to another goroutine (visit.go): to another shard, to a caller of the library (inline.go), or to the
+// watchdog when a hung disk blocks the shard's thread (blocked.go). All other goroutines send
 // messages through an inbox, read a Log's published frontiers, and hold counted
 // references to memory. A shard works on its logs without locks. Short locks guard what
 // goroutines share on the data path, including the inbox, the routing of logs to shards (route.go),
-// reads that wait on several shards (read_multishard_wait.go), unsent responses (spare.go) and the memory pools.
-// In the library, a sleeping shard lends itself to callers (inline.go).
+// reads that wait on several shards (read.go), unsent responses (spare.go) and the memory pools.
 //
 // # Shards
 //
@@ -23,11 +23,11 @@
 //
 // A volume is one directory, normally a disk of its own, and fails alone (volume.go, assign.go).
 // A group of appends goes whole to each shard of its logs, and each takes its own of
-// it (group.go). A read of several shards asks those that have data (read_multishard.go). What the
+// it (group.go). A read of several shards asks those that have data (read.go). What the
 // last run left is read once, before any shard takes a log (boot.go), so the number of shards
 // may change between runs; a log can change its shard at any time (shard_move.go).
 // In a broker, logs stay on the first shard of their disk until its thread is saturated (shard_balance.go,
-// package balance), and only the shards in use divide the engine's budgets (shard_share.go).
+// package balance), and only the shards in use divide the engine's budgets (shard_balance.go).
 // What belongs to all of them is the registry of open logs and
 // the pools of memory; a shard that has none left asks the others (memory.go).
 //
@@ -46,12 +46,12 @@
 //	offset    start ≤ high watermark ≤ durable ≤ written ≤ next
 //	bytes                              flushed ≤ completed ≤ submitted ≤ next
 //
-// Package writepolicy chooses the path, and keeps the queue of an overload in the shard (write_queue.go, write_window.go).
-// It also schedules what jobs read and write (transfer.go, transfer_queue.go).
+// Package scheduler chooses the path, and keeps the queue of an overload in the shard (write_queue.go).
+// It also schedules what jobs read and write (transfer.go).
 // Writes of a log complete in any order and count in order, and so do frames; a flush covers what
 // had completed when it was submitted; published frontiers stop at the first
 // segment whose name is not durable. That is all there is to "acknowledged means
-// durable", and each step is a comparison in write.go, commit.go, journal_flush.go or log.go.
+// durable", and each step is a comparison in write.go, commit.go, journal.go or log.go.
 // Without a journal everything goes the second way. A start merges what the journal has and the
 // segments have not (journal_replay.go) before any log is opened. docs/internals/journal.md is the design.
 //
@@ -66,6 +66,8 @@
 //	             │ durable bytes are gone        ▲
 //	             └──────────▶ fenced ────────────┘
 //
+// lifecycle.go has the states of an open log, the lists that it can be in, and the holds that count its work in flight.
+//
 // # Work of several steps
 //
 // Whatever needs the disk more than once (open, roll, seal, truncate, retention,
@@ -74,7 +76,7 @@
 // writes and flushes are no jobs but a state machine that allocates nothing.
 //
 // How the files look is written in packages segment and journal, what decides in
-// packages plan and writepolicy, how disks behave in package disk.
+// packages plan and scheduler, how disks behave in package disk.
 //
 // This package is implementation, and can change in any release.
 package engine

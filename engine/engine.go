@@ -34,7 +34,7 @@ type Engine struct {
 	// it does a turn of all itself (Stepper).
 	drive func() error
 
-	inUse atomic.Uint64 // a bit for each shard: see shard_share.go
+	inUse atomic.Uint64 // a bit for each shard: see shard_balance.go
 
 	staging   atomic.Bool // see EnableStaging
 	reclaimer atomic.Pointer[Reclaimer]

@@ -14,14 +14,22 @@ import (
 	"ringlog/record"
 )
 
+// File checks notice when another program removes, replaces or truncates a file.
+//
+// Invariants:
+//
+//   - A log whose last check is too old acknowledges nothing until it is checked again.
+//   - A difference in a periodic check has no effect until a second Stat under the log's locks confirms it.
+//   - A Stat holds no log, so its job asks shard.holds before it uses a result.
+
 // Writes and fsyncs of an open file still succeed after another program has removed, renamed, replaced or truncated it. Only
 // the next startup would find the records gone. Each shard therefore checks its files by name, every Options.FileCheckInterval:
 //
 //	queue      the unsealed segments and log.meta of each log that takes appends
 //	rotation   the journal, the staging file, the checkpoint, and all files of a share of the logs
 //
-// Each has a job, which looks up many files in one disk.Stat. file_check_react.go handles a file that differs, and
-// file_check_inline.go protects the records that arrive before the next check.
+// Each has a job, which looks up many files in one disk.Stat. Log.verifyFiles handles a file that differs, and
+// fileCheck.lookUpFiles protects the records that arrive before the next check.
 //
 // The rotation costs the same for any number of files, so with very many it reaches an idle log late. If the last check of a
 // log is older than trustedIntervals, an append is written at once, but the log's frontiers wait for the queue. They never wait
@@ -329,19 +337,19 @@ func (j *job) stat(files []disk.FileStatus) {
 
 var errNoStatus = errors.New("engine: the status of the file is unknown")
 
-// The checks of file_check.go come up to seconds after a change. Meanwhile no record may be lost, so the shard also looks up
+// The periodic checks come up to seconds after a change. Meanwhile no record may be lost, so the shard also looks up
 // single open files itself, with disk.Finder:
 //
 //	after each write to a segment   The write fails if the file was changed. Its batches are then either not acknowledged, or
 //	                                stay in the journal or the staging file, as after an I/O error.
-//	before an append                The append waits for file_check_react.go if its segment, the journal or the staging file
+//	before an append                The append waits for the reaction if its segment, the journal or the staging file
 //	                                was changed.
 //
 // A lookup costs far less than a write, but as much as an append. Appends therefore share a budget. Above it, a few small
 // batches can still be acknowledged after a change, and accepting the loss recovers them.
 //
 // On a remote file system each lookup can be a request to the server. That would hold up the shard, and if the server hangs,
-// no operation would be in flight to show it. There the frontiers wait for the queue of file_check.go after every append.
+// no operation would be in flight to show it. There the frontiers wait for the queue after every append.
 
 const (
 	// lookupInterval is the mean time between the appends of a shard that look up their files.
@@ -413,7 +421,7 @@ func (c *fileCheck) lookUpFiles(l *Log) {
 	}
 }
 
-// What a shard does about a file that another program has changed (file_check.go):
+// What a shard does about a file that another program has changed:
 //
 //	a segment that takes writes   poisons its log
 //	a sealed segment              quarantines its offsets

@@ -19,6 +19,14 @@ import (
 	"ringlog/internal/base/stages"
 )
 
+// The commit journal is a write-ahead log that the logs of a shard share. docs/internals/journal.md is its design.
+//
+// Invariants:
+//
+//   - Frames complete in any order, and count as written or durable in order.
+//   - An entry counts only for the generation of the log that made it, so a truncation voids it.
+//   - The space of a frame is reused only after the segments or a spill have its entries durably, and a checkpoint records that.
+
 // logJournal is what the journal keeps of a log.
 type logJournal struct {
 	journaled mark             // everything below is in a frame, or flushed in the segments
@@ -86,7 +94,7 @@ type frameMark struct {
 //	append ─▶ write queue ─▶ frame: bytes are copied from the tail ─▶ write ─▶ durable, in order ─▶ J rises
 //
 // Positions are virtual: they only rise, and lie in the file at their remainder by
-// its size. The segments get their bytes later: writeback.go.
+// its size. The segments get their bytes later, by write-back.
 type commitJournal struct {
 	shard *shard
 	file  disk.File

@@ -18,6 +18,14 @@ import (
 	"ringlog/record"
 )
 
+// At startup, replay copies to the segments what only the commit journals have.
+//
+// Invariants:
+//
+//   - It runs before any log is opened. A log that cannot be replayed then is replayed when it is opened, and does not hold up the others.
+//   - It can be interrupted and repeated any number of times with the same result.
+//   - A missing log.meta alone never proves that a log was deleted.
+
 const (
 	// replayWorkers is how many logs are merged at a time.
 	replayWorkers = 192

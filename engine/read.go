@@ -11,6 +11,14 @@ import (
 	"ringlog/record"
 )
 
+// A read is answered from the tail, waits for new records, or goes to the disk (cold.go).
+//
+// Invariants:
+//
+//   - A shard touches only the logs that it owns. Of the others it reads only the published offsets.
+//   - The batches of a response stay valid until Read.Release, unless the caller has returned them earlier.
+//   - A log that closes or leaves the shard has no parked reads left.
+
 // readState is what the shard keeps of a Read.
 type readState struct {
 	read     *Read
@@ -462,7 +470,7 @@ const legPartsKeptMax = 4096
 //
 //	Engine.Read ─┬─ a part is ready, or no time to wait ─▶ gather ─▶ Done
 //	             │                                         ▲    │ too little
-//	             └─▶ wait (read_multishard_wait.go) ──────────────────┘    └─▶ wait
+//	             └─▶ wait ────────────────────────────┘    └─▶ wait
 //
 // No shard owns it. Whoever ends a step, by returning the last leg or dropping the last hold, runs the next one.
 //

@@ -11,6 +11,13 @@ import (
 	"ringlog/record"
 )
 
+// Read-ahead reads for a consumer before its next fetch arrives.
+//
+// Invariants:
+//
+//   - A slot has only whole, verified batches.
+//   - A stream keeps a view, and is not used any more once that is overtaken.
+
 const (
 	// streamsMax and logStreamsMax bound the streams of a shard and of a log. Further consumers read without read-ahead.
 	streamsMax    = 1 << 16
@@ -23,7 +30,7 @@ const (
 )
 
 // stream is a consumer's position in one log on disk, with what has been read ahead from there. It begins where a response
-// ends, or where a fetch of several parts names a log. readahead_plan.go decides what is read ahead.
+// ends, or where a fetch of several parts names a log.
 type stream struct {
 	log   *Log
 	view  view // of the log
@@ -43,7 +50,7 @@ type stream struct {
 	busy    bool            // a worker serves from it
 	reading bool            // a worker reads ahead for it
 	listed  bool            // it waits for that
-	scout   bool            // it only fills the cache; see readahead_scout.go
+	scout   bool            // it only fills the cache
 	dropped bool            // it is nobody's any more
 	waiter  *job            // of the worker that serves and waits for the one that reads
 

@@ -17,6 +17,14 @@ import (
 	"ringlog/record"
 )
 
+// Repair makes quarantined ranges readable again.
+//
+// Invariants:
+//
+//   - It changes only sealed segments.
+//   - It counts a holdRewrite, so it never runs concurrently with compaction, and a truncation or a move waits for its end.
+//   - A range that is overwritten in place is read back.
+
 // Quarantined ranges are repaired in three steps, of which the engine does the first and the last:
 //
 //	Narrow: find the corrupt batches ─▶ the caller finds copies ─▶ Patch: write them in place, or rewrite the segment

@@ -16,6 +16,14 @@ import (
 	"ringlog/record"
 )
 
+// Retention rolls and deletes segments by age and size, and frees the space of trimmed records.
+//
+// Invariants:
+//
+//   - The start offset is never above the high watermark or the durable offset, and is published only once the manifest has it.
+//   - A log has at most one retention job, and none begins during a truncation or a move.
+//   - A file that has left the log is neither reused nor removed while it is pinned.
+
 // startRetention starts a job that rolls and deletes what is due, if anything is.
 func (l *Log) startRetention() {
 	if !l.retentionDue() {

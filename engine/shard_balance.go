@@ -15,6 +15,14 @@ import (
 	"ringlog/internal/base/stages"
 )
 
+// The balancer spreads the logs of a disk over its shards by their load.
+//
+// Invariants:
+//
+//   - Package balance decides. This file measures the load and starts the moves.
+//   - No log is moved while its disk is failed, full or stalled, or while the log has long work (Log.longWork).
+//   - Only the shards in use divide the engine's budgets.
+
 // Placement says how the logs of a disk are divided among its shards.
 type Placement uint8
 

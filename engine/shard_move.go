@@ -12,6 +12,16 @@ import (
 	"ringlog/engine/segment"
 )
 
+// A log moves between two shards of a disk without a copy of its files.
+//
+// Invariants:
+//
+//   - It moves only at rest (Log.atRest): its segments have all of its records durably, and nothing is in flight.
+//   - Requests keep their order. The old shard handles all that it was sent, and the new one holds later ones until the log arrives.
+//   - The new shard's checkpoint names the log before its journal has an entry of it. The old shard keeps its checkpoint
+//     entry until the new checkpoint is durable.
+//   - After sendAway, the old shard does not touch the log. A move that fails leaves it where it was.
+
 // errMoved is returned inside the engine to a request that reached a shard which its log
 // has left: it is sent again.
 var errMoved = errors.New("engine: the log lives on another shard")

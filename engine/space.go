@@ -10,6 +10,13 @@ import (
 	"ringlog/record"
 )
 
+// A log reserves disk space ahead of its appends.
+//
+// Invariants:
+//
+//   - A batch is accepted only where the file system has promised blocks, so a full disk rejects appends and fails no write.
+//   - One job at a time prepares space for a log (holdPrepare).
+
 const (
 	// noSpaceRetry is how often a log whose disk was full looks again.
 	noSpaceRetry = time.Second

@@ -14,6 +14,13 @@ import (
 	"ringlog/engine/segment"
 )
 
+// Staging acknowledges the appends of relaxed logs from a shared file mapping.
+//
+// Invariants:
+//
+//   - It is only a shortcut: a batch that is not staged is acknowledged when the device has it.
+//   - A staged frame is reused only after all of its batches are written to the journal or the segments.
+
 // A batch is not staged:
 //
 //   - while the ring is full or, with few busy logs, a quarter of its size is unacknowledged, because the device is

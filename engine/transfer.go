@@ -11,7 +11,14 @@ import (
 	"ringlog/internal/base/pacing"
 )
 
-// transfer is a job's read or write of a range of a file. The scheduler sends it to the device in pieces (transfer_queue.go).
+// Transfers are the large reads and writes of jobs.
+//
+// Invariants:
+//
+//   - Package scheduler admits their pieces, so that they share the device with appends.
+//   - A wait for a transfer returns errOvertaken if the job's view is out of date (view.go).
+
+// transfer is a job's read or write of a range of a file. The scheduler sends it to the device in pieces.
 // Jobs use it for records. Their other operations, such as replacing a manifest, are small and may hold up commits, so
 // they do not wait for the scheduler.
 type transfer struct {
@@ -160,7 +167,7 @@ func (j *job) awaitTurn(bytes int64) error {
 	return t.wait()
 }
 
-// transferQueue holds a shard's transfers until the scheduler admits their pieces. Package writepolicy decides.
+// transferQueue holds a shard's transfers until the scheduler admits their pieces. Package scheduler decides.
 type transferQueue struct {
 	queues [scheduler.Classes]deque[*transfer]
 	timer  timer

@@ -15,6 +15,13 @@ import (
 	"ringlog/engine/disk"
 )
 
+// A failed disk is closed and reopened without a restart of the broker.
+//
+// Invariants:
+//
+//   - A shard drops its state only when no operation is in flight. All of its logs are then closed, and in no list.
+//   - The reopened disk is recovered as at startup, and its logs are checked against the durable ends that they had before.
+
 // ErrDiskOutdated is returned for a reopened disk that lacks what was durable on it, such as a snapshot in its place.
 var ErrDiskOutdated = errors.New("engine: the disk lacks records that it had when it went offline")
 

@@ -28,7 +28,7 @@ var errWatermark = fmt.Errorf("what is left is kept free: %w", errNoSpaceOnDevic
 // space, so that whatever is not a record (manifests, checkpoints, metadata, indexes, and other
 // programs that write a little) finds some, and a disk that is filling up announces
 // itself before anything fails. Records that fit into what is reserved for their log
-// already are taken: they cost the disk nothing. For coordinators, see overdraft.go.
+// already are taken: they cost the disk nothing. For coordinators, see space.go.
 type watermark struct {
 	asking  jobLock // held by refresh
 	shard   *shard

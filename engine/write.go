@@ -13,6 +13,15 @@ import (
 	"ringlog/engine/segment"
 )
 
+// This file writes the tail of a log to its segments.
+//
+// Invariants:
+//
+//   - Writes are submitted in order of position, complete in any order, and count in order.
+//   - No write passes the segment's limit before a checkpoint with a higher one is durable.
+//   - While a write of the last, partial block is in flight, no other write of the log starts.
+//   - Each write counts a holdWrite and pins its segment.
+
 // logWrites turns the bytes of one log's tail into writes and keeps track of
 // what has completed. Writes are submitted in order of position, complete in
 // any order, and count in order: completed rises over an unbroken run only (rule 2).

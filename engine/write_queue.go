@@ -12,8 +12,16 @@ import (
 	"ringlog/engine/scheduler"
 )
 
-// writeQueue carries out package writepolicy, which explains it. It only delays and routes writes, and has no part in
-// what counts as durable. This file orders the logs, and write_window.go admits their writes.
+// The write queue orders the logs that have bytes to write, and the window admits their writes.
+//
+// Invariants:
+//
+//   - Both only delay and route writes. They have no part in what counts as durable.
+//   - A log is in writeQueue.light or writeQueue.logs exactly while its path is scheduler.Queued.
+//   - A log returns to the journal only after all of its direct writes are fsynced.
+
+// writeQueue carries out package scheduler, which explains it. It only delays and routes writes, and has no part in
+// what counts as durable. It orders the logs, and the window admits their writes.
 type writeQueue struct {
 	policy scheduler.Shard
 	forced bool // by Stepper.GroupWrites
