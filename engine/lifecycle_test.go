@@ -72,6 +72,23 @@ func TestDeletedLogLeavesEveryList(t *testing.T) {
 	}
 }
 
+func TestDepartedWriterDoesNotKeepTheWindow(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{}, nil)
+	r.settle()
+	l, s := r.log, r.log.shard
+	w := &s.queue
+	w.awaitWindow(l)
+	w.sources[fromWriters].waiting = true // as after admits has rejected its write
+	w.sources[fromWriteBack].sent = w.sources[fromWriters].sent + 1
+	w.forget(l) // as leaveLists does
+	w.writers.remove(l)
+	r.settle()
+	if !w.admits(s, fromWriteBack) {
+		t.Fatal("write-back yields to direct writes although no log has any")
+	}
+	r.close()
+}
+
 // No event but its own ends a truncation, and none reopens a log.
 func TestTransitions(t *testing.T) {
 	for phase := range phaseRetired {

@@ -271,6 +271,7 @@ func (w *writeQueue) takeTurn(s *shard, queue *logList) bool {
 
 // serveWriters continues direct writes. A log keeps the window until it has written enough for an fsync.
 func (w *writeQueue) serveWriters(s *shard) {
+	w.sources[fromWriters].waiting = false // the log that waited may have been deleted
 	for w.writers.count > 0 && w.admits(s, fromWriters) {
 		l := w.writers.front()
 		w.writer, w.writerWaits = l, false
