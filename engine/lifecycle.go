@@ -224,11 +224,15 @@ func (q *logList) clear() {
 // all yields the logs that are in the list at the start and have not been removed when their turn comes.
 func (q *logList) all(yield func(*Log) bool) {
 	q.iterating++
+	defer q.endIteration() // staging recovers from a page fault in its loop
 	for i, end := q.head, len(q.slots); i < end; i++ {
 		if l := q.slots[i]; l != nil && !yield(l) {
 			break
 		}
 	}
+}
+
+func (q *logList) endIteration() {
 	q.iterating--
 	if q.sparse() {
 		q.closeGaps()

@@ -55,6 +55,23 @@ func TestLogListDoesNotAllocate(t *testing.T) {
 	}
 }
 
+func TestLogListStaysBoundedAfterRecoveredPanic(t *testing.T) {
+	l, list := new(Log), logList{id: listWritable}
+	list.push(l)
+	func() {
+		defer func() { _ = recover() }()
+		for range list.all {
+			panic("a fault in the staging file")
+		}
+	}()
+	for range 100 {
+		list.push(list.pop())
+	}
+	if len(list.slots) != 1 {
+		t.Errorf("one log takes %d slots", len(list.slots))
+	}
+}
+
 func TestDeletedLogLeavesEveryList(t *testing.T) {
 	r, _ := crashRig(t, LogConfig{}, nil)
 	l, s := r.log, r.log.shard
