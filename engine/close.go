@@ -37,7 +37,9 @@ func (s *shard) close(j *job) error {
 	err := j.parallel(len(logs), settleWorkers, func(j *job, i int) {
 		l := logs[i]
 		if l.usable() == nil {
+			l.hold(holdJob)
 			keep(l.settle(j))
+			l.release(holdJob)
 		}
 		s.engine.registry.rested(l.id)
 	})

@@ -120,3 +120,23 @@ func TestTransitions(t *testing.T) {
 		}
 	}
 }
+
+// A deletion must not remove the directory while shutdown writes the log's indexes and snapshot there.
+func TestDeletionWaitsForTheSaveOfAShutdown(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{}, nil)
+	r.fill(1, 100)
+	r.settle()
+	l, s := r.log, r.log.shard
+	l.metaLock.held = true // stops the save halfway
+	s.start("close", func(j *job) { _ = s.close(j) })
+	for tries := 0; len(l.metaLock.queue) == 0; tries++ {
+		if tries == 100 {
+			t.Fatal("shutdown does not save the log")
+		}
+		r.turn()
+	}
+	if !l.busy(forClose, 0) {
+		t.Error("a deletion would not wait")
+	}
+	l.metaLock.unlock(s)
+}
