@@ -316,10 +316,10 @@ func (l *Log) busy(op operations, ownJobs int32) bool {
 }
 
 // atRest reports whether the log can move: its segments have everything, durably, and nothing is in flight. It does not
-// wait for a checkpoint, because checkpoints can follow each other without a pause. A shutdown or a move that saves the log
-// counts no hold, which is why the lock and the waiters are asked too.
+// wait for a checkpoint, because checkpoints can follow each other without a pause. A job stays in flushWaiters after it
+// has been overtaken and has released its hold, and another shard must never wake it.
 func (l *Log) atRest() bool {
-	return l.usable() == nil && l.flushedAll() && !l.busy(forMove, 0) && !l.metaLock.held && len(l.flushWaiters) == 0
+	return l.usable() == nil && l.flushedAll() && !l.busy(forMove, 0) && len(l.flushWaiters) == 0
 }
 
 // drain waits until nothing uses the log's files and memory, except ownJobs.
@@ -547,6 +547,9 @@ func (s *shard) checkMember(q *logList, l *Log) error {
 	}
 	if slices.Min(l.holds[:]) < 0 {
 		return fmt.Errorf("a hold was released twice: %v", l.holds)
+	}
+	if l.metaLock.held && !l.held(holdJob) && l.usable() == nil && s.holds(l) {
+		return errors.New("a job has metaLock without a hold")
 	}
 	// A frame that is not due yet waits for a timer, and not for an operation.
 	mayHold := s.closed || !s.hasNothingInFlight() || l.usable() != nil || l.held(holdFrame)
