@@ -140,3 +140,17 @@ func TestDeletionWaitsForTheSaveOfAShutdown(t *testing.T) {
 	}
 	l.metaLock.unlock(s)
 }
+
+// A missing row compiles. A deletion would then not wait for the hold, and no operation would wait for the list.
+func TestEveryListAndHoldHasARule(t *testing.T) {
+	for id := noList + 1; id < listCount; id++ {
+		if listRules[id].name == "" {
+			t.Errorf("list %d has no row in listRules", id)
+		}
+	}
+	for kind, awaited := range holdRules {
+		if awaited == 0 {
+			t.Errorf("hold %d has no row in holdRules", kind)
+		}
+	}
+}
