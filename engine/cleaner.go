@@ -26,7 +26,8 @@ import (
 // Invariants:
 //
 //   - A shard runs one pass at a time. The pass counts a holdRewrite, so a truncation or a move waits for its end.
-//   - A pass stops as soon as its view is overtaken or Log.mayNotClean objects, and begins again later.
+//   - Between steps, and before each change of the log, a pass stops if its view is overtaken or Log.mayNotClean objects.
+//     It begins again later.
 //   - The offsets of a segment stay contiguous: fillers take the place of removed batches.
 
 const (

@@ -23,6 +23,7 @@ import (
 //
 //   - What they read never enters the tail cache, so a lagging consumer cannot evict the records of a current one.
 //   - Segments are read within a view (view.go), so a read that a truncation or compaction has overtaken is discarded.
+//     Only a piece of an earlier response is read again from a segment that has left the log (piece.go).
 
 const (
 	// coldWorkersMax bounds the reads that are served from disk at a time; the others wait in order.

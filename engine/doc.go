@@ -6,9 +6,9 @@
 // # Ownership
 //
 // A shard owns a disk.Disk and the logs on it. One goroutine at a time runs a shard's state. Usually that is the loop
-// of an [Engine], locked to its thread, or a test's own goroutine through a [Stepper]. While a shard sleeps, it can lend
-// its state to another goroutine (visit.go): to another shard, to a caller of the library (inline.go), or to the
-// watchdog when a hung disk blocks the shard's thread (blocked.go). All other goroutines send
+// of an [Engine], locked to its thread, or a test's own goroutine through a [Stepper]. While a shard waits for its disk, it can lend
+// its state to another goroutine (visit.go): to a caller of the library if it is the only shard (inline.go), or to the
+// watchdog when a hung disk blocks the shard's thread (blocked.go). All other goroutines, including other shards, send
 // messages through an inbox, read a Log's published frontiers, and hold counted
 // references to memory. A shard works on its logs without locks. Short locks guard what
 // goroutines share on the data path, including the inbox, the routing of logs to shards (route.go),
@@ -45,6 +45,8 @@
 //
 //	offset    start ≤ high watermark ≤ durable ≤ written ≤ next
 //	bytes                              flushed ≤ completed ≤ submitted ≤ next
+//
+// The high watermark of a relaxed log may pass durable, but never written.
 //
 // Package scheduler chooses the path, and keeps the queue of an overload in the shard (write_queue.go).
 // It also schedules what jobs read and write (transfer.go).

@@ -19,7 +19,8 @@ import (
 // Invariants:
 //
 //   - A log whose last check is too old acknowledges nothing until it is checked again.
-//   - A difference in a periodic check has no effect until a second Stat under the log's locks confirms it.
+//   - A difference that a periodic check finds in a log's files has no effect until a second Stat under the log's locks
+//     confirms it. A changed journal or staging file is acted on at once.
 //   - A Stat holds no log, so its job asks shard.holds before it uses a result.
 
 // Writes and fsyncs of an open file still succeed after another program has removed, renamed, replaced or truncated it. Only

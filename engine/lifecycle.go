@@ -17,7 +17,8 @@ import (
 //   - A log that has left its shard, by a move, a deletion, a failed open or the end of the shard, is in none of that
 //     shard's lists. Whoever takes a log from a list may therefore use it until the next wait.
 //   - Work that uses a log across a wait counts a hold on it. A job that keeps a *Log without a hold must ask
-//     shard.holds after each wait and before it reads any field, because the log may belong to another thread by then.
+//     shard.holds or shard.owns after each wait and before it reads any field, because the log may belong to another
+//     thread by then.
 //   - Whether work is in flight follows from the lists and the holds alone (Log.busy). The tables listRules and
 //     holdRules say which operations wait for each.
 //   - The state changes only by Log.transition, according to the table transitions.
@@ -256,7 +257,7 @@ const (
 	holdWrite     holdKind = iota // a write to a segment
 	holdFrame                     // an entry in a journal frame that is not durable yet
 	holdRound                     // a file in an fsync round; both rounds can cover the same records, so all may be durable already
-	holdPin                       // a pin on one of its files, which is neither closed, reused nor removed meanwhile
+	holdPin                       // a pin on one of its files, which is neither closed nor reused meanwhile
 	holdJob                       // a job that works on the log, or is within a view of it
 	holdRename                    // a rename that a job began within a view
 	holdPrepare                   // the job that prepares space
@@ -286,7 +287,7 @@ func (l *Log) hold(kind holdKind)      { l.holds[kind]++ }
 func (l *Log) release(kind holdKind)   { l.holds[kind]-- }
 func (l *Log) held(kind holdKind) bool { return l.holds[kind] > 0 }
 
-// pin keeps the file open and in place until unpin.
+// pin keeps the file from being closed or reused until unpin.
 func (f *segmentFile) pin() {
 	f.pins++
 	f.log.hold(holdPin)
@@ -497,7 +498,8 @@ func (l *Log) usable() error {
 	return l.failed
 }
 
-// steady reports whether the log is usable, and neither moving nor being truncated.
+// steady reports whether the log is usable, and neither moving nor being truncated. A log that began to close during a
+// move is steady, because that move will fail.
 func (l *Log) steady() bool {
 	return l.failed == nil && (l.phase == phaseOpen || l.phase == phaseClosing)
 }

@@ -157,7 +157,7 @@ type segmentFile struct {
 	writtenTo     int64          // position at which the highest completed write ends
 	writesDone    uint64         // writes that have completed
 	writesFlushed uint64         // those of them that a finished flush covers
-	pins          int            // jobs that use the file: it is neither closed, reused nor removed
+	pins          int            // jobs that use the file: it is neither closed nor reused
 	leases        atomic.Int32   // pieces of answers that may have to be read again: it is not reused
 	revoked       bool           // they cannot be any more
 	gone          bool           // retention or truncation took it out of the log

@@ -15,9 +15,10 @@ import (
 //
 // Invariants:
 //
-//   - A shard touches only the logs that it owns. Of the others it reads only the published offsets.
+//   - A shard answers the reads that were sent to it before a move began. A cold read can outlast the move, so it asks
+//     shard.owns for each part, and takes only the published offsets of a log that the shard no longer owns.
 //   - The batches of a response stay valid until Read.Release, unless the caller has returned them earlier.
-//   - A log that closes or leaves the shard has no parked reads left.
+//   - A log that is closed or has left the shard has no parked reads left.
 
 // readState is what the shard keeps of a Read.
 type readState struct {
@@ -470,7 +471,7 @@ const legPartsKeptMax = 4096
 //
 //	Engine.Read ─┬─ a part is ready, or no time to wait ─▶ gather ─▶ Done
 //	             │                                         ▲    │ too little
-//	             └─▶ wait ────────────────────────────┘    └─▶ wait
+//	             └─▶ wait ─────────────────────────────────┘    └─▶ wait
 //
 // No shard owns it. Whoever ends a step, by returning the last leg or dropping the last hold, runs the next one.
 //

@@ -20,9 +20,11 @@ import (
 //
 // Invariants:
 //
-//   - The start offset is never above the high watermark or the durable offset, and is published only once the manifest has it.
+//   - Retention never raises the start offset above the high watermark or the durable offset, and publishes it only once
+//     the manifest has it.
 //   - A log has at most one retention job, and none begins during a truncation or a move.
-//   - A file that has left the log is neither reused nor removed while it is pinned.
+//   - A file that has left the log is neither closed nor reused while it is pinned. Retention also waits with its removal,
+//     but a truncation or reset unlinks it at once (Log.removeSegment).
 
 // startRetention starts a job that rolls and deletes what is due, if anything is.
 func (l *Log) startRetention() {

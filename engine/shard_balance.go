@@ -20,7 +20,7 @@ import (
 // Invariants:
 //
 //   - Package balance decides. This file measures the load and starts the moves.
-//   - No log is moved while its disk is failed, full or stalled, or while the log has long work (Log.longWork).
+//   - The balancer begins no move on a failed, full or stalled disk, and none of a log that has long work (Log.longWork).
 //   - Only the shards in use divide the engine's budgets.
 
 // Placement says how the logs of a disk are divided among its shards.

@@ -20,7 +20,7 @@ import (
 //   - Requests keep their order. The old shard handles all that it was sent, and the new one holds later ones until the log arrives.
 //   - The new shard's checkpoint names the log before its journal has an entry of it. The old shard keeps its checkpoint
 //     entry until the new checkpoint is durable.
-//   - After sendAway, the old shard does not touch the log. A move that fails leaves it where it was.
+//   - After sendAway, the old shard does not touch the log. A move that fails before letGo leaves it where it was.
 
 // errMoved is returned inside the engine to a request that reached a shard which its log
 // has left: it is sent again.
