@@ -2,7 +2,9 @@ package uring
 
 import (
 	"fmt"
+	"os"
 	"runtime"
+	"strconv"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -33,5 +35,23 @@ func (d *Disk) PinWorkers(cpus []int) error {
 	if errno != 0 {
 		return fmt.Errorf("cannot pin io_uring workers to CPU %s: %w", set, errno)
 	}
+	pinRunningWorkers(set)
 	return nil
+}
+
+// pinRunningWorkers moves the workers that the calling thread has from an earlier ring, because the kernel applies a
+// registered set only to new ones. It ignores failures: a worker may have ended, and old kernels reject the call.
+func pinRunningWorkers(cpus affinity.Set) {
+	mask := unix.NewCPUSet(64 * len(cpus.Mask()))
+	for _, cpu := range cpus {
+		mask.Set(cpu)
+	}
+	worker := fmt.Sprintf("iou-wrk-%d\n", unix.Gettid())
+	tasks, _ := os.ReadDir("/proc/self/task")
+	for _, task := range tasks {
+		if name, _ := os.ReadFile("/proc/self/task/" + task.Name() + "/comm"); string(name) == worker {
+			thread, _ := strconv.Atoi(task.Name())
+			_ = unix.SchedSetaffinityDynamic(thread, mask)
+		}
+	}
 }
