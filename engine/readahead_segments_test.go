@@ -61,14 +61,22 @@ func TestReadAheadRepeatsNothingDuringASwap(t *testing.T) {
 			r.evictAll()
 			l := r.log
 			l.config.SegmentBytes = 1 << 20 // compaction merges the segments
-			l.shard.start("hold the swap", func(j *job) { _ = l.metaLock.lock(j) })
+			maySwap := false
+			l.shard.start("hold the swap", func(j *job) {
+				l.hold(holdJob)
+				defer l.release(holdJob)
+				if l.metaLock.lock(j) == nil {
+					_ = j.until(func() bool { return maySwap })
+					l.metaLock.unlock(l.shard)
+				}
+			})
 			r.pass(2*defaultCleanInterval + time.Second)
 			r.consume(0, 1, 1)
 			l.shard.reads.cold.streams.loading += 1 << 30 // read-ahead waits for the device
 			r.consume(1, consumed, 1)
 			before := len(l.segments)
 			hang := d.AddFault(crash.Fault{Kind: disk.Write, Path: newManifests, Effect: crash.Hang})
-			l.metaLock.unlock(l.shard)
+			maySwap = true
 			for i := 0; hang.Fired() == 0 && i < 1000; i++ {
 				if err := r.step.Turn(); err != nil {
 					t.Fatal(err)
