@@ -104,10 +104,11 @@ examples-quick: programs ## without SQLite, and without the two examples that Te
 
 REST_REPORT = $(PROGRAMS)/check-rest.report
 
-# The process tests mostly wait, so the other steps run in turn in a second job.
+# The other steps run in turn beside the process tests. Each job tests fewer packages at once than `make check`, because
+# dozens of brokers on two cores miss their timeouts.
 check-rest: programs ## after `make check`, whose report it continues
 	cp "$(REPORT)" "$(REST_REPORT)"
-	@$(MAKE) --no-print-directory --keep-going --jobs=2 REPORT="$(REST_REPORT)" \
+	@$(MAKE) --no-print-directory --keep-going --jobs=2 JOBS=3 REPORT="$(REST_REPORT)" \
 	  processes vet plain-quick race-packages race-selected race-frontends; \
 	  status=$$?; $(TESTREPORT) "$(REST_REPORT)"; exit $$status
 
