@@ -42,7 +42,7 @@ func TestPerfCountsWhatItSent(t *testing.T) {
 	counted := measured("produce", "--count", "5000", "--topic", "perf-durable-3", "--record-bytes", "200", "--batch-bytes", "16384", "--connections", "1", "--depth", "1",
 		"--metrics", "http://"+broker.AdminAddress+"/metrics")
 	if e := counted.Engine; e == nil || e.Appends != counted.Requests || e.AppendBytes != counted.Bytes || e.JournalShare != 1 ||
-		e.Commits == 0 || e.CommitTimes == nil || e.Amplification < 1 || e.JournalBytes != 4<<20 {
+		e.Commits == 0 || e.CommitTimes == nil || e.Amplification < 1 || e.JournalBytes != ringlogtest.DefaultShards*4<<20 {
 		t.Errorf("%d requests with %d bytes, and the engine counted %+v", counted.Requests, counted.Bytes, e)
 	}
 	produced.Records, produced.Bytes = produced.Records+counted.Records, produced.Bytes+counted.Bytes

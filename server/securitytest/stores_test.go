@@ -106,6 +106,7 @@ func TestJAASTrustStoreReplacesTheSystemCAs(t *testing.T) {
 	system := filepath.Join(t.TempDir(), "system.crt")
 	check(os.WriteFile(system, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: provider.Certificate().Raw}), 0o600))
 	t.Setenv("SSL_CERT_FILE", system)
+	t.Setenv("SSL_CERT_DIR", t.TempDir()) // on a busy machine, parsing the real CAs can outlast the fetch's timeout
 	for file, want := range map[string]string{"trust.jks": "tokens are rejected until", "missing": "trusting the system's CAs instead"} {
 		b := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--kafka-addr", "SASL_PLAINTEXT://127.0.0.1:0", "--set", "sasl.enabled.mechanisms=OAUTHBEARER",
 			"--set", "sasl.oauthbearer.expected.issuer=i", "--set", "sasl.oauthbearer.expected.audience=a", "--set", "sasl.oauthbearer.jwks.endpoint.url=" + provider.URL,

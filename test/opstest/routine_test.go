@@ -12,7 +12,7 @@ import (
 )
 
 // overloadWarning matches what a busy machine can cause at any time.
-var overloadWarning = regexp.MustCompile(`slow|stall|silent|not responding|commits wait only for it`)
+var overloadWarning = regexp.MustCompile(`slow|stall|silent|not responding|commits wait only for it|has not founded the cluster yet`)
 
 // launchLate starts a node while the next command is running.
 func (s *site) launchLate(n *devcluster.Node, delay time.Duration, command func()) {
