@@ -116,9 +116,11 @@ func TestRecordedSourcesRestrictOnlyReading(t *testing.T) {
 		meta.StartBroker{ID: 1, Host: "127.0.0.1", Port: 9092, LogsEpochMax: -1}, meta.RaiseLevel{Level: meta.LevelMax},
 		meta.CreateTopics{Topics: []meta.NewTopic{letters}}, meta.RecordCopySources{Topic: letters.ID, Sources: []string{"dlq", "jobs"}},
 	} {
-		if p.image, _, _, err = meta.Apply(p.image, p.image.Index+1, command); err != nil {
+		image, _, _, err := meta.Apply(p.image.Load(), p.image.Load().Index+1, command)
+		if err != nil {
 			t.Fatal(err)
 		}
+		p.image.Store(image)
 	}
 	if err, audit := read(), p.audited(); !errors.Is(err, ErrTopicDenied) || !strings.Contains(audit, "has copies from jobs") {
 		t.Errorf("without Read on a source: %v, audited as %s", err, audit)

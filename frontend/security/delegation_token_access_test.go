@@ -88,7 +88,7 @@ func TestDelegationTokenInheritsNoCachedGrant(t *testing.T) {
 func TestDelegationTokenEndsWaitingFetch(t *testing.T) {
 	for name, end := range map[string]func(*issuingPort){
 		"revoked": func(p *issuingPort) { p.expireAfter(-1) },
-		"expired": func(p *issuingPort) { p.nowMillis += dayMillis },
+		"expired": func(p *issuingPort) { p.nowMillis.Add(dayMillis) },
 	} {
 		p := openIssuingPort(t)
 		s := p.expectLogin(p.auth(), "User:alice")
@@ -167,7 +167,7 @@ func TestDelegationTokenSlotsAreReserved(t *testing.T) {
 		p.authority.superUsers = []string{"User:admin"}
 		ofEve := p.token.Token
 		ofEve.Owner = "User:eve"
-		p.image.Access().Tokens = append(slices.Repeat([]*meta.Token{&ofEve}, 10), slices.Repeat(p.image.Access().Tokens, total-10)...)
+		p.image.Load().Access().Tokens = append(slices.Repeat([]*meta.Token{&ofEve}, 10), slices.Repeat(p.image.Load().Access().Tokens, total-10)...)
 		for _, user := range []string{"eve", "bob", "admin"} {
 			s, _ := p.connectAs(user)
 			if _, err := s.CreateToken(t.Context(), userPrefix+user, nil, -1); (err == nil) != slices.Contains(admitted, user) {

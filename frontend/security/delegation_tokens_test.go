@@ -23,14 +23,14 @@ type issuingPort struct {
 	*testPort
 	alice             *Session
 	token             SignedToken
-	nowMillis         int64
+	nowMillis         atomic.Int64
 	unagreed, lagging bool
 	cutOff            atomic.Bool
 	confirm           func() error
 	alterErr          error
 }
 
-func (p *issuingPort) ExpiryTime() (int64, bool)     { return p.nowMillis, !p.unagreed }
+func (p *issuingPort) ExpiryTime() (int64, bool)     { return p.nowMillis.Load(), !p.unagreed }
 func (p *issuingPort) MayLag() bool                  { return p.lagging }
 func (p *issuingPort) Confirm(context.Context) error { return p.confirm() }
 
@@ -42,16 +42,18 @@ func (p *issuingPort) TrustedFor() time.Duration {
 }
 
 func (p *issuingPort) AlterTokens(_ context.Context, command meta.TokenCommand) error {
-	image, _, _, err := meta.Apply(p.image, p.image.Index+1, command)
+	image, _, _, err := meta.Apply(p.image.Load(), p.image.Load().Index+1, command)
 	if err == nil {
-		p.image, err = image, p.alterErr
+		p.image.Store(image)
+		err = p.alterErr
 	}
 	return err
 }
 
 func openIssuingPort(t *testing.T) *issuingPort {
 	settings := Settings{tokenSecretKey: "key", authorizer: standardAuthorizer, allowEveryone: "true"}
-	p := &issuingPort{testPort: openPort(t, "SASL_PLAINTEXT", settings), nowMillis: 100 * dayMillis, confirm: func() error { return nil }}
+	p := &issuingPort{testPort: openPort(t, "SASL_PLAINTEXT", settings), confirm: func() error { return nil }}
+	p.nowMillis.Store(100 * dayMillis)
 	p.FailureDelay = 0
 	p.authority.ServeTokens(p)
 	p.addUser("alice", "salt", iterationsMin)
@@ -103,21 +105,21 @@ func (p *issuingPort) deleteAlice() {
 func TestDelegationTokenEndsLoginsAndSessions(t *testing.T) {
 	lostByRestore := func(periodMillis int64) func(*issuingPort) {
 		return func(p *issuingPort) {
-			backup := p.image
+			backup := p.image.Load()
 			p.expireAfter(periodMillis)
-			p.authority.Withdraw([]meta.Withdrawal{meta.NewWithdrawal(backup.Access(), p.image.Access())})
-			p.image = backup
+			p.authority.Withdraw([]meta.Withdrawal{meta.NewWithdrawal(backup.Access(), p.image.Load().Access())})
+			p.image.Store(backup)
 		}
 	}
 	for name, end := range map[string]func(*issuingPort){
 		"revoked":         func(p *issuingPort) { p.expireAfter(-1) },
-		"expired":         func(p *issuingPort) { p.nowMillis += dayMillis },
-		"clock corrected": func(p *issuingPort) { p.nowMillis -= dayMillis },
+		"expired":         func(p *issuingPort) { p.nowMillis.Add(dayMillis) },
+		"clock corrected": func(p *issuingPort) { p.nowMillis.Add(-dayMillis) },
 		"owner deleted":   (*issuingPort).deleteAlice,
 		"revocation lost": lostByRestore(-1),
 		"shortening lost": lostByRestore(1),
 		"owner withdrawn": func(p *issuingPort) {
-			p.authority.Withdraw([]meta.Withdrawal{meta.NewWithdrawal(&meta.Access{Credentials: p.image.Access().Credentials}, &meta.Access{})})
+			p.authority.Withdraw([]meta.Withdrawal{meta.NewWithdrawal(&meta.Access{Credentials: p.image.Load().Access().Credentials}, &meta.Access{})})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -186,24 +188,24 @@ func TestDelegationTokenUnderAnotherKey(t *testing.T) {
 
 func TestDelegationTokenOnLaggingBroker(t *testing.T) {
 	p := openIssuingPort(t)
-	with := p.image
+	with := p.image.Load()
 	p.expireAfter(-1)
-	without := p.image
-	p.confirm = func() error { p.image = with; return nil }
+	without := p.image.Load()
+	p.confirm = func() error { p.image.Store(with); return nil }
 	p.expectLogin(p.auth(), "User:alice")
 	p.lagging, p.confirm = true, func() error { return context.DeadlineExceeded }
 	if s := p.expectLogin(p.auth(), ""); s.conn.(*testConn).closeReason() == nil {
 		t.Error("the client is not disconnected, and so would not retry")
 	}
-	p.confirm = func() error { p.image = without; return nil }
+	p.confirm = func() error { p.image.Store(without); return nil }
 	p.expectLogin(p.auth(), "")
 }
 
 func TestDelegationTokenRemovalNeedsAgreedTime(t *testing.T) {
 	p := openIssuingPort(t)
-	p.nowMillis += dayMillis
+	p.nowMillis.Add(dayMillis)
 	for _, p.unagreed = range []bool{true, false} {
-		if err := p.authority.RemoveExpiredTokens(t.Context()); err != nil || (p.image.Access().Token(p.token.ID) != nil) != p.unagreed {
+		if err := p.authority.RemoveExpiredTokens(t.Context()); err != nil || (p.image.Load().Access().Token(p.token.ID) != nil) != p.unagreed {
 			t.Errorf("unagreed %t: %v", p.unagreed, err)
 		}
 	}
@@ -215,7 +217,7 @@ func TestDelegationTokenLimitIgnoresExpiredTokens(t *testing.T) {
 	for err == nil {
 		_, err = p.alice.CreateToken(t.Context(), "User:alice", nil, 1)
 	}
-	p.nowMillis++
+	p.nowMillis.Add(1)
 	if _, later := p.alice.CreateToken(t.Context(), "User:alice", nil, 1); !errors.Is(err, meta.ErrTokenLimit) || later != nil {
 		t.Errorf("at the limit: %v; after expiry: %v", err, later)
 	}

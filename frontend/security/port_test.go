@@ -22,17 +22,18 @@ const secret = "correct-horse"
 type testPort struct {
 	*Listener
 	t     *testing.T
-	image *meta.Image
+	image atomic.Pointer[meta.Image] // the timers of sessions read it
 	log   bytes.Buffer
 }
 
 func openPort(t *testing.T, protocol string, settings Settings) *testPort {
 	t.Helper()
 	p := &testPort{t: t}
-	p.image, _, _, _ = meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: "c"})
+	image, _, _, _ := meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: "c"})
+	p.image.Store(image)
 	a, err := settings.NewAuthority()
 	if err == nil {
-		a.Image, a.Audit = func() *meta.Image { return p.image }, &Audit{Logger: slog.New(slog.NewTextHandler(&p.log, nil))}
+		a.Image, a.Audit = p.image.Load, &Audit{Logger: slog.New(slog.NewTextHandler(&p.log, nil))}
 		p.Listener, err = settings.NewListener(a, slog.New(slog.DiscardHandler), protocol, "TEST")
 	}
 	if err != nil {
@@ -43,12 +44,12 @@ func openPort(t *testing.T, protocol string, settings Settings) *testPort {
 
 func (p *testPort) alter(command meta.AlterAccess) {
 	p.t.Helper()
-	image, _, _, err := meta.Apply(p.image, p.image.Index+1, command)
+	image, _, _, err := meta.Apply(p.image.Load(), p.image.Load().Index+1, command)
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	p.authority.ObserveMetadata(p.image, image, command)
-	p.image = image
+	p.authority.ObserveMetadata(p.image.Load(), image, command)
+	p.image.Store(image)
 }
 
 // addUser stores a SCRAM-SHA-256 credential for secret.

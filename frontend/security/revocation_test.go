@@ -12,7 +12,7 @@ import (
 )
 
 func (p *issuingPort) replaceLeakedPassword() {
-	credentials, err := PasswordCredentials(p.image.Access(), "alice", "SCRAM-SHA-256", "new")
+	credentials, err := PasswordCredentials(p.image.Load().Access(), "alice", "SCRAM-SHA-256", "new")
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -37,12 +37,12 @@ func TestDeletionRevokesLogins(t *testing.T) {
 		}, true},
 		"leaked password replaced": {(*issuingPort).replaceLeakedPassword, true},
 		"same credential stored again": {func(p *issuingPort) {
-			p.alter(meta.AlterAccess{Credentials: p.image.Access().Credentials}.EndingLogins())
+			p.alter(meta.AlterAccess{Credentials: p.image.Load().Access().Credentials}.EndingLogins())
 		}, false},
 		"changed in a snapshot": {func(p *issuingPort) {
-			before := p.image
+			before := p.image.Load()
 			p.addUser("alice", "pepper", iterationsMin)
-			p.authority.ObserveMetadata(before, p.image.WithIndex(before.Index+2), nil)
+			p.authority.ObserveMetadata(before, p.image.Load().WithIndex(before.Index+2), nil)
 		}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -80,12 +80,12 @@ func TestLoginThatOverlapsADeletionFails(t *testing.T) {
 	if err := errors.Join(begun, stepped, proved); err != nil {
 		t.Fatal(err)
 	}
-	outdated := p.image
+	outdated := p.image.Load()
 	p.deleteAlice()
 	if _, _, err := s.Step(t.Context(), message); err == nil {
 		t.Error("an exchange that began before the deletion has succeeded")
 	}
-	p.image = outdated // the broker gets an image after it was observed
+	p.image.Store(outdated) // the broker gets an image after it was observed
 	p.expectLogin(scram.Auth{User: "alice", Pass: secret}, "")
 }
 
@@ -93,9 +93,9 @@ func TestLoginThatOverlapsADeletionFails(t *testing.T) {
 func TestReplacedPasswordFailsBeforeTheBrokerHasTheImage(t *testing.T) {
 	p := openIssuingPort(t)
 	p.mechanisms = append(p.mechanisms, mechanismPlain)
-	outdated := p.image
+	outdated := p.image.Load()
 	p.replaceLeakedPassword()
-	p.image = outdated
+	p.image.Store(outdated)
 	p.expectLogin(scram.Auth{User: "alice", Pass: secret}, "")
 	plain, _ := p.connect()
 	if _, err := p.login(plain, mechanismPlain, "\x00alice\x00"+secret); err == nil {
@@ -107,7 +107,7 @@ func TestIdleTokenConnectionEnds(t *testing.T) {
 	for name, end := range map[string]func(*issuingPort){
 		"owner deleted": (*issuingPort).deleteAlice,
 		"revoked":       func(p *issuingPort) { p.expireAfter(-1) },
-		"expired":       func(p *issuingPort) { p.nowMillis += 2 * dayMillis },
+		"expired":       func(p *issuingPort) { p.nowMillis.Add(2 * dayMillis) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := openIssuingPort(t)

@@ -140,7 +140,7 @@ func TestWebTokens(t *testing.T) {
 	expectVisit(t, "token", w, "User:alice", byToken(key.sign(nil)))
 	expectVisit(t, "password with only OAUTHBEARER", w, ErrAuthentication, byPassword("alice", secret))
 	cookie, _ := logIn(t, w, Credentials{Token: key.sign(claims{"exp": time.Now().Add(10 * time.Minute).Unix()})})
-	if at := time.Now(); w.logins.find(cookie.Value, p.image.Access(), true, at) == nil || w.logins.find(cookie.Value, p.image.Access(), true, at.Add(20*time.Minute)) != nil {
+	if at := time.Now(); w.logins.find(cookie.Value, p.image.Load().Access(), true, at) == nil || w.logins.find(cookie.Value, p.image.Load().Access(), true, at.Add(20*time.Minute)) != nil {
 		t.Error("the session does not end with its token")
 	}
 	for range failuresPerUser + 1 {
