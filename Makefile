@@ -52,6 +52,9 @@ GOTEST = $(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT)
 
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
+# Under -short, rapid divides its cases by five and their steps by two. These values give its defaults again.
+short quick: export RAPID_CHECKS ?= 500
+short quick: export RAPID_STEPS ?= 60
 # The race detector would otherwise sleep for a second at the exit of each process.
 export GORACE ?= atexit_sleep_ms=0
 

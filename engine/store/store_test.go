@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -28,7 +27,7 @@ func TestMain(m *testing.M) {
 		runWriter(dir)
 	}
 	loopfs.Isolate()
-	_ = flag.Set("rapid.checks", testenv.Volume("12", "300")) // the flag exists, and the command line can still change it
+	testenv.SetPropertyCases(testenv.Volume(12, 300))
 	testenv.AvoidHugePages()
 	os.Exit(m.Run())
 }

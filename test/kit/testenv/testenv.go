@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -53,14 +54,26 @@ func quickTests() bool {
 // OverlapWaits is for the TestMain of a package whose parallel tests mostly wait for processes and timers. It lets eight
 // of them run at once, unless -parallel is given. Soak runs and benchmarks keep the default of one for each core.
 func OverlapWaits() {
-	const name, tests = "test.parallel", "8"
-	if !quickTests() {
-		return
+	if quickTests() {
+		setUnlessGiven("test.parallel", 8)
 	}
+}
+
+// SetPropertyCases is for the TestMain of a package whose rapid tests need another number of cases than the default.
+// The number also holds under -short, which `make check` passes. The flag -rapid.checks overrides it.
+func SetPropertyCases(cases int) {
+	flag.Parse()
+	if testing.Short() {
+		cases *= 5 // rapid divides it
+	}
+	setUnlessGiven("rapid.checks", cases)
+}
+
+func setUnlessGiven(name string, value int) {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == name })
 	if !given {
-		_ = flag.Set(name, tests) // the flag exists, and the value is valid
+		_ = flag.Set(name, strconv.Itoa(value)) // the flag exists, and the value is valid
 	}
 }
 
