@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/porttest"
+	"ringlog/test/kit/testenv"
 )
 
 const (
@@ -231,8 +232,10 @@ func toolOfPrometheus(t *testing.T, name string) string {
 
 // Prometheus' own tool takes the rules, sees that each alert goes off when it should and only then, and takes what a broker exports.
 func TestPromtoolIsContent(t *testing.T) {
+	const alertTests = "../monitoring/alerts_test.yaml"
 	promtool := toolOfPrometheus(t, "promtool")
-	for _, arguments := range [][]string{{"check", "rules", alertRules}, {"test", "rules", "../monitoring/alerts_test.yaml"}} {
+	testenv.DependOn(t, alertRules, alertTests)
+	for _, arguments := range [][]string{{"check", "rules", alertRules}, {"test", "rules", alertTests}} {
 		if out, err := exec.CommandContext(t.Context(), promtool, arguments...).CombinedOutput(); err != nil {
 			t.Errorf("%s", out)
 		}

@@ -87,6 +87,7 @@ func TestPublishUnderAnotherModulePath(t *testing.T) {
 }
 
 func TestSetModulePathRejectsAnUntrackedCopy(t *testing.T) {
+	testenv.DependOn(t, filepath.Join(sourceDir(t), "tools/set-module-path.sh"))
 	repository := t.TempDir()
 	output(t, "", "sh", "-ec", `mkdir "$1/tools"; cp "$0/tools/set-module-path.sh" "$1/tools"; cp "$0/go.mod" "$1"; cd "$1"
 		export GIT_CONFIG_GLOBAL=/dev/null; git init; git -c user.name=Test -c user.email=test@example.test commit --allow-empty -m Other`,

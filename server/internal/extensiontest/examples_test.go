@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ringlog/test/kit/ringlogtest"
 )
 
 // examplesMain lets the examples' test binary also run as the frontend example.
@@ -31,6 +33,8 @@ func TestMain(m *testing.M) {
 // The examples are copied into one package, because linking a binary takes longer than all the rest.
 func TestExamples(t *testing.T) {
 	t.Parallel()
+	// The examples use functions that the linker removes from this test's own binary.
+	ringlogtest.DependOnPackages(t, "ringlog/extension", "ringlog/server/servertest")
 	root, dir := must(filepath.Abs("../../..")), t.TempDir()
 	read := func(name string) []byte { return must(os.ReadFile(filepath.Join(root, name))) }
 	// The requirements are those that `go mod tidy` would fetch, so the test needs no network.

@@ -71,9 +71,7 @@ func Binary(t testing.TB) string {
 		t.Fatal(binary.err)
 	}
 	// This is not part of build, which TestMain may call: `go test` ignores what is opened before the tests start.
-	if err := noteSourcesOnce(); err != nil {
-		t.Fatal(err)
-	}
+	noteSources.Do(func() { DependOnPackages(t, "ringlog/cmd/ringlog") })
 	return binary.path
 }
 
@@ -153,41 +151,42 @@ func moduleRoot() (string, error) {
 	return "", err
 }
 
-var noteSourcesOnce = sync.OnceValue(noteSources)
+var noteSources sync.Once
 
-// noteSources makes the program's sources inputs of the test. `go test` reuses a result until a file that the test
-// opened changes, but does not see what a child process such as `go build` reads. Opening a directory covers the name,
-// size and modification time of each entry, and so new files too.
-func noteSources() error {
+// DependOnPackages makes the sources of packages and their imports inputs of a test that builds them with the go command.
+func DependOnPackages(t testing.TB, packages ...string) {
+	t.Helper()
+	sources, err := listSources(packages...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	testenv.DependOn(t, sources...)
+}
+
+// listSources returns the module's own files and directories from which the packages are built.
+func listSources(packages ...string) ([]string, error) {
 	root, err := moduleRoot()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	const format = `{{if and .Module .Module.Main}}{{.Dir}}
 {{range .EmbedFiles}}{{$.Dir}}/{{.}}
 {{end}}{{end}}`
-	list := exec.Command("go", "list", fmt.Sprint("-race=", raceDetector), "-deps", "-f", format, "ringlog/cmd/ringlog")
+	list := exec.Command("go", append([]string{"list", fmt.Sprint("-race=", raceDetector), "-deps", "-f", format}, packages...)...)
 	list.Stderr = os.Stderr
 	output, err := list.Output()
 	if err != nil {
-		return fmt.Errorf("listing the sources of the program under test: %w", err)
+		return nil, fmt.Errorf("listing the sources of the program under test: %w", err)
 	}
-	inputs := []string{filepath.Join(root, "go.mod"), filepath.Join(root, "go.sum")}
+	sources := []string{filepath.Join(root, "go.mod"), filepath.Join(root, "go.sum")}
 	for line := range strings.Lines(string(output)) {
 		path := strings.TrimSuffix(line, "\n")
 		if info, err := os.Stat(path); err == nil && !info.IsDir() {
 			path = filepath.Dir(path) // of an embedded file
 		}
-		inputs = append(inputs, path)
+		sources = append(sources, path)
 	}
-	for _, path := range inputs {
-		file, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		file.Close()
-	}
-	return nil
+	return sources, nil
 }
 
 var prebuilt = flag.String("binary", "", "test this ringlog binary, such as an older release, instead of building one")

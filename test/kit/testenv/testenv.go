@@ -87,6 +87,20 @@ func TempRoot() string {
 	return os.Getenv("GOTMPDIR")
 }
 
+// DependOn makes files or directories inputs of the test. `go test` reuses a result until a file that the test opened
+// changes, but does not see what a child process reads. A directory covers the name, size and modification time of each
+// entry, and so new files too.
+func DependOn(t testing.TB, paths ...string) {
+	t.Helper()
+	for _, path := range paths {
+		file, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		file.Close()
+	}
+}
+
 // RanAlone runs the calling top-level test in a process of its own and returns
 // true; in that process it returns false. Go counts allocations per process, so
 // goroutines left by earlier tests would otherwise be measured too.
