@@ -159,8 +159,9 @@ func runJSON[T any](s *site, line string) (value T) {
 }
 
 func (s *site) client(options ...kgo.Opt) *kgo.Client {
+	options = append([]kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}, options...) // the last partitioner wins
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Brokers()...), kgo.MetadataMinAge(20*time.Millisecond), kgo.ProducerLinger(0),
-		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(128<<10))...)
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(128<<10))...)
 	must(s.t, err)
 	s.t.Cleanup(client.Close)
 	return client

@@ -1,5 +1,5 @@
 // Package tracked connects a franz-go client to the checker of acknowledged records, [history.History].
-// A record's key has its ID and the checksum of its value, so a test may send any value.
+// A record's key has its ID and the checksum of its topic and value, so a test may send any value.
 package tracked
 
 import (
@@ -29,15 +29,16 @@ type Topic struct {
 // NewTopic returns the history of a topic that is still empty.
 func NewTopic(name string) *Topic { return &Topic{history.New(), name} }
 
-func key(id history.ID, value []byte) []byte {
-	return fmt.Appendf(nil, "%d/%08x", id, crc32.ChecksumIEEE(value))
+// key covers the topic, because the topics of one test use the same IDs.
+func key(topic string, id history.ID, value []byte) []byte {
+	return fmt.Appendf(nil, "%d/%08x", id, crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, value))
 }
 
 // Identify returns the record as the history knows it. The ID is negative if the record is corrupt or not tracked.
 func Identify(record *kgo.Record) history.Record {
 	number, _, _ := bytes.Cut(record.Key, []byte("/"))
 	id, err := strconv.Atoi(string(number))
-	if err != nil || !bytes.Equal(record.Key, key(history.ID(id), record.Value)) {
+	if err != nil || !bytes.Equal(record.Key, key(record.Topic, history.ID(id), record.Value)) {
 		id = -1
 	}
 	return history.Record{Partition: record.Partition, Offset: record.Offset, ID: history.ID(id)}
@@ -46,7 +47,7 @@ func Identify(record *kgo.Record) history.Record {
 // NewRecord returns a record that counts as sent. The records of one producer must be sent in the order of these calls.
 func (t *Topic) NewRecord(producer string, partition int, value []byte) *kgo.Record {
 	id := t.Send(history.Stream{Producer: producer, Partition: int32(partition)})
-	return &kgo.Record{Topic: t.Name, Partition: int32(partition), Key: key(id, value), Value: value}
+	return &kgo.Record{Topic: t.Name, Partition: int32(partition), Key: key(t.Name, id, value), Value: value}
 }
 
 // Settle is the callback for [kgo.Client.Produce]. After an error, the record's outcome stays unknown.
@@ -67,8 +68,11 @@ func (t *Topic) Produce(ctx context.Context, client *kgo.Client, records ...*kgo
 }
 
 // Verify reads the topic up to its end offsets and checks it without allowances. The producers must have stopped,
-// and the consumer must be set to read this topic alone, from its start.
+// and the consumer must be set to read this topic alone, from its start. It fails if nothing was acknowledged.
 func (t *Topic) Verify(ctx context.Context, consumer *kgo.Client) error {
+	if t.Acknowledged() == 0 {
+		return fmt.Errorf("topic %s: no record was acknowledged, so there is nothing to check", t.Name)
+	}
 	var ends kadm.ListedOffsets
 	err := devcluster.Await(ctx, "the end offsets of "+t.Name, func(ctx context.Context) (err error) {
 		if ends, err = kadm.NewClient(consumer).ListEndOffsets(ctx, t.Name); err != nil {
