@@ -186,27 +186,34 @@ docs: ## regenerates pages, the help's golden file and the chart's files; never 
 
 # ---- Before a release ----
 
-.PHONY: scenarios operator-scenarios disk-scenarios
+.PHONY: scenarios operator-scenarios disk-scenarios single-scenarios
 
 SCENARIOS_REPORT = $(PROGRAMS)/scenarios.report
 
 scenarios: tools programs ## once, the scenarios that are too long for the gate; needs root; SCENARIOS holds flags such as -run
 	@rm -f "$(SCENARIOS_REPORT)"
-	@$(MAKE) --no-print-directory --keep-going REPORT="$(SCENARIOS_REPORT)" operator-scenarios disk-scenarios; \
+	@$(MAKE) --no-print-directory --keep-going REPORT="$(SCENARIOS_REPORT)" operator-scenarios disk-scenarios single-scenarios; \
 	  status=$$?; $(TESTREPORT) "$(SCENARIOS_REPORT)"; exit $$status
 
-SCENARIO_PACKAGES = ./test/opstest ./test/releasetest ./server ./server/securitytest ./test/consoletest ./test/tiertest \
+# These targets name each test that calls testenv.SoakOnly, or its package, which test/lint checks. They leave out the campaigns
+# TestRandomFaults and TestChaos, the power cuts and the measurement TestCensus, all of which `make soak` runs.
+SCENARIO_TEST = $(GO) test -p 2 -parallel 4 -vet=off -count=1 -timeout=2h
+OPERATOR_SCENARIO_PACKAGES = ./test/opstest ./test/releasetest ./server ./server/securitytest ./test/consoletest ./test/tiertest \
   ./admin/drill ./tools/explorer
-SCENARIO_TEST = $(GO) test -p 2 -parallel 4 -vet=off -count=1 -timeout=2h $(SCENARIOS)
+DISK_SCENARIO_PACKAGES = ./test/killtest ./engine/disk/backend
 
-operator-scenarios: programs ## TestRandomFaults is a campaign of 300 faults, which `make soak` runs
-	RINGLOG_SOAK=1 $(STEP) $(SCENARIO_TEST) -skip '^TestRandomFaults$$' $(SCENARIO_PACKAGES)
+operator-scenarios disk-scenarios single-scenarios: export RINGLOG_SOAK = 1
 
-# The tests of test/killtest that `make cut` runs.
-CUT_TESTS = TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks
+operator-scenarios: programs
+	$(STEP) $(SCENARIO_TEST) $(SCENARIOS) -skip '^TestRandomFaults$$' $(OPERATOR_SCENARIO_PACKAGES)
 
-disk-scenarios: programs ## those that `make kill` and `make cut` leave out
-	RINGLOG_SOAK=1 $(STEP) $(SCENARIO_TEST) -skip 'TestKill|$(CUT_TESTS)' ./test/killtest
+disk-scenarios: programs
+	$(STEP) $(SCENARIO_TEST) $(SCENARIOS) -skip '^TestCut' $(DISK_SCENARIO_PACKAGES)
+
+single-scenarios: programs ## from packages whose other tests would run for hours
+	$(STEP) $(SCENARIO_TEST) -run '^(TestOverload|TestLargeClusterFailsOver|TestSpareRules)$$' $(SCENARIOS) ./test/hostiletest ./test/sim ./engine/model
+	$(STEP) $(SCENARIO_TEST) $(PLANTED_TAGS) \
+	  -run '^(TestScriptsOfSeveralShards|TestPlantedBrokenRulesAreNoticed|TestPlantedStagingFaultsAreNoticed)$$' $(SCENARIOS) ./engine/crashtest
 
 # ---- Longer tests, each for one kind of change ----
 
@@ -264,7 +271,8 @@ cut: tools ## power cuts on ext4, XFS and Btrfs under the engine, the store and 
 	$(GO) test ./test/kit/loopfs -count=1 -v -args -cuts=3
 	$(GO) test ./test/cuttest -count=1 -v -timeout=$(TEST_TIMEOUT) -run 'Cut|Lying' -args -cuts=$(CUTS) -shards=$(SHARDS)
 	$(GO) test ./engine/store -count=1 -v -timeout=$(TEST_TIMEOUT) -run '^TestPowerCut' -args -cuts=$(STORE_CUTS)
-	$(GO) test ./test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run '$(CUT_TESTS)' -args -cuts=$(BINARY_CUTS) -shards=$(SHARDS)
+	$(GO) test ./test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
+	  -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks' -args -cuts=$(BINARY_CUTS) -shards=$(SHARDS)
 
 kernels: ## the disk and kill tests under QEMU, on Linux 6.1 and on arm64 with 16 KiB pages; needs Debian or Ubuntu; KERNELS holds flags
 	tools/install-kernels.sh

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,4 +70,35 @@ func TestMakefileRunsEveryPlantedTest(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMakeScenariosNamesEverySoakOnlyTest(t *testing.T) {
+	_, section, _ := strings.Cut(readModuleFile(t, "Makefile"), "# ---- Before a release ----")
+	section, _, _ = strings.Cut(section, "# ----")
+	var whole []string // the packages that run whole
+	for line := range strings.Lines(strings.ReplaceAll(section, "\\\n", "")) {
+		if _, packages, found := strings.Cut(line, "SCENARIO_PACKAGES ="); found {
+			whole = append(whole, strings.Fields(packages)...)
+		}
+	}
+	named := regexp.MustCompile(`Test\w+`).FindAllString(section, -1)
+	for _, f := range moduleTree(t).Go {
+		if !f.Test || slices.Contains(whole, "./"+path.Dir(f.Path)) {
+			continue
+		}
+		for _, declaration := range f.Syntax.Decls {
+			if function, ok := declaration.(*ast.FuncDecl); ok && callsSoakOnly(function) && !slices.Contains(named, function.Name.Name) {
+				t.Errorf("%s: `make scenarios` does not run %s; add it or its package to the Makefile", f.Path, function.Name.Name)
+			}
+		}
+	}
+}
+
+func callsSoakOnly(function *ast.FuncDecl) bool {
+	for node := range ast.Preorder(function) {
+		if selector, ok := node.(*ast.SelectorExpr); ok && selector.Sel.Name == "SoakOnly" {
+			return true
+		}
+	}
+	return false
 }

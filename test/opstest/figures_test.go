@@ -80,7 +80,7 @@ func (s *site) expectAlerts(promtool string, before, after map[string]float64, w
 	}
 }
 
-const withoutPromtool = "there is no promtool in PATH or bin: `make tools` installs it on Debian, where `make check` runs this test"
+const withoutPromtool = "there is no promtool in PATH or bin: `make tools` installs it on Debian, where `make check-rest` runs this test"
 
 func TestAlertsOfARealCluster(t *testing.T) {
 	t.Parallel()
