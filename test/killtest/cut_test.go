@@ -20,6 +20,7 @@ import (
 
 	"ringlog/admin/clusterstatus"
 	"ringlog/admin/drill/devcluster"
+	"ringlog/admin/drill/history"
 	"ringlog/test/kit/loopfs"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/volume"
@@ -36,8 +37,20 @@ func TestCut(t *testing.T) {
 	})
 }
 
+// reportedLoss matches the checker's report of an acknowledged record that is gone.
+var reportedLoss = regexp.MustCompile(`lost: record \d+ at offset .*`)
+
 func TestCutFailsIfFlushesAreIgnored(t *testing.T) {
-	loopfs.ExpectFailureIfFlushesAreIgnored(t, "TestCut", regexp.MustCompile(`\w+: (lost: .* was acknowledged|shrunk: ).*`))
+	loopfs.ExpectFailureIfFlushesAreIgnored(t, "TestCut", reportedLoss)
+}
+
+// The gate skips the test above, which depends on the checker's wording.
+func TestLossIsRecognizedInTheReport(t *testing.T) {
+	h := history.New()
+	h.Acknowledge(h.Send(history.Stream{Producer: testProducer}), 0, 0)
+	if report := fmt.Sprint(h.Check(nil).Err()); !reportedLoss.MatchString(report) {
+		t.Errorf("%q does not match %s", report, reportedLoss)
+	}
 }
 
 // loadSpeeds are the devices under load. The write policy takes other paths on each.
