@@ -17,7 +17,7 @@ import (
 type BrokerExpiry struct {
 	Broker int32 `json:"broker"`
 	State  State `json:"state"`
-	// Expiry is nil if the broker is down, runs an older release, or the user lacks Describe on the cluster.
+	// Expiry is nil if the broker is down or is not Ringlog, or the user lacks Describe on the cluster.
 	Expiry *adminwire.Expiry `json:"expiry"`
 	// Resumed and Error are the outcome of ResumeExpiry for a broker that was paused.
 	Resumed bool   `json:"resumed,omitempty"`

@@ -36,7 +36,7 @@ func askFacts(ctx context.Context, broker kmsg.Requestor, facts *health.Broker) 
 	return err == nil && readTag(&response.UnknownTags, adminwire.HealthTag, facts)
 }
 
-// readFacts asks a broker about itself. Kafka and older releases disclose only their disks.
+// readFacts asks a broker about itself. Kafka discloses only its disks.
 func (b *Broker) readFacts(ctx context.Context, broker *timedBroker) {
 	complete := askFacts(ctx, broker, &b.facts)
 	kafka := b.SupportedLevel == 1 && b.Version == "" // or a release without feature levels; level 0 is no response

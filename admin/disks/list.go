@@ -32,7 +32,7 @@ type Disk struct {
 	// TotalBytes and UsableBytes are those of the file system, or -1 if unknown.
 	TotalBytes  int64 `json:"total_bytes"`
 	UsableBytes int64 `json:"usable_bytes"`
-	// ReservedBytes is preallocated for future records. It is nil for an offline disk, Kafka and older releases.
+	// ReservedBytes is preallocated for future records. It is nil for an offline disk and for Kafka.
 	ReservedBytes *int64 `json:"reserved_bytes,omitempty"`
 	// Replicas are sorted. An offline disk reports none.
 	Replicas []Replica `json:"replicas,omitempty"`
@@ -93,7 +93,7 @@ func Describe(ctx context.Context, broker kmsg.Requestor, id int32, withReplicas
 	return fromResponse(id, response.Dirs), nil
 }
 
-// fromResponse also reads the responses of Kafka and of older releases, which have no tag.
+// fromResponse also reads the responses of Kafka, which have no tag.
 func fromResponse(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) (disks []Disk) {
 	for i := range dirs {
 		dir := &dirs[i]

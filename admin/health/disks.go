@@ -7,7 +7,7 @@ import (
 	"ringlog/internal/adminwire"
 )
 
-// offlineDisks has a problem for each offline disk. Older releases and disks that fail a check need a restart.
+// offlineDisks has a problem for each offline disk. Disks that fail a check need a restart.
 func offlineDisks(f *Facts) (problems []Problem) {
 	for _, b := range f.Brokers {
 		for _, d := range b.Disks {
@@ -137,7 +137,7 @@ func slowDisks(b *Broker) (found []finding) {
 			found = append(found, finding{predicate: fmt.Sprintf("has a slow disk: commits take at least %d ms on %s", d.LatencyMillis, d.Path), remedy: latencyRemedy})
 		}
 	}
-	if b.DiskSlow && !queueNamed { // an older release does not say which disk it is
+	if b.DiskSlow && !queueNamed { // the disks are sampled later, when the wait may have ended
 		found = append(found, finding{predicate: fmt.Sprintf("has a slow disk: requests queue for %d s", b.DiskWaitSeconds), remedy: queueRemedy})
 	}
 	return found

@@ -9,7 +9,7 @@ import (
 )
 
 // SalvageCauses has the distinct reasons of the entries, and causes of the evictions, that the fields of the same names
-// in adminwire.SalvageCounts count. Older releases send none.
+// in adminwire.SalvageCounts count.
 type SalvageCauses struct {
 	Unresolved []string `json:"unresolved,omitempty"`
 	Accepted   []string `json:"accepted,omitempty"`

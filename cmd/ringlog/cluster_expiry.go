@@ -72,7 +72,7 @@ Without --execute the command only shows the times.`,
 // resumeFailure names the brokers that rejected the request or could not be asked, or is nil.
 func resumeFailure(brokers []clusterstatus.BrokerExpiry) error {
 	var causes []error
-	result := &failure{code: exitUnreachable, hint: "repeat the command once ringlog cluster expiry shows these brokers; those of an older release never pause"}
+	result := &failure{code: exitUnreachable, hint: "repeat the command once ringlog cluster expiry shows these brokers"}
 	for _, b := range brokers {
 		switch {
 		case b.Error != "":

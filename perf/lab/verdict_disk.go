@@ -41,7 +41,7 @@ func (e Evidence) DiskSaturation() (description string, saturated bool) {
 
 // diskWaitShare is the part of the run in which work waited for one of a broker's disks.
 func (w Witness) diskWaitShare() float64 {
-	seconds := w.SaturatedSeconds // only long waits, and all that release 0.7.0 reports
+	seconds := w.SaturatedSeconds // only long waits, and all that a saved report of release 0.7.0 has
 	if w.DiskWaitSeconds != nil {
 		seconds = max(seconds, *w.DiskWaitSeconds)
 	}
