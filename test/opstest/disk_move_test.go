@@ -146,7 +146,7 @@ func TestKillsDuringDiskMoves(t *testing.T) {
 	n.Kill()
 	must(t, n.Start(ctx))
 	s.run("config set broker 1 --unset "+moveRate, "")
-	s.run("disk drain "+dirs[0], "4 replicas")
+	s.run("disk drain "+dirs[0], "is drained") // the resumed move may have finished by now
 	must(t, devcluster.Await(ctx, "the removal of old copies", func(context.Context) error {
 		if left := moveDirectories(dirs, "*"); len(left) > 0 {
 			return fmt.Errorf("left are %v", left)
