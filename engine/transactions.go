@@ -22,6 +22,9 @@ type TransactionView interface {
 	InTransaction(producerID int64, epoch int16) bool
 	// Inherited reports whether the producer has an open transaction that the present leader has not verified.
 	Inherited(producerID int64) bool
+	// StableAt returns the first offset of the oldest transaction that was open where a leader epoch ended, or epochEnd
+	// if there was none. It returns 0 if that is no longer known.
+	StableAt(epochEnd int64) int64
 }
 
 // TxnHistory is what a coordinator knows about the place of a transaction in one log.
@@ -40,6 +43,14 @@ func (l *Log) Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn {
 		return (*view).Aborted(dst, from, to)
 	}
 	return dst
+}
+
+// StableAt is TransactionView.StableAt. Any goroutine may call it.
+func (l *Log) StableAt(epochEnd int64) int64 {
+	if view := l.published.transactions.Load(); view != nil {
+		return (*view).StableAt(epochEnd)
+	}
+	return epochEnd
 }
 
 // InTransaction reports whether the producer has an open transaction in the log. Any goroutine may call it; the result

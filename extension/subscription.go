@@ -13,7 +13,7 @@ import (
 // A topic that is missing or gets deleted is no failure, and one that is created again counts as a later topic.
 //
 // A partition of theirs that has no leader is no failure either, and the others go on until it is back. If it has none
-// at Follow, it starts with the first record that a later leader appends, or before a transaction that is still open then.
+// at Follow, it starts with the first record that a later leader appends, or before the transactions that were open.
 //
 // A partition that is found at a resume, or in a topic that becomes readable for the first time, starts at Earliest,
 // and records that were deleted before then are no failure. It may be older than the subscription, so they may be

@@ -26,17 +26,17 @@ func (p *Partition) applyStored(batch record.Batch, baseOffset, nowMillis int64)
 	if batch.ProducerEpoch() == record.GapProducerEpoch && batch.RecordCount() == 0 { // a producer's last batches may have been there
 		p.producers.miss()
 	} else if p.mirrored(batch.LeaderEpoch()) {
-		p.applyMirrored(batch, baseOffset)
+		p.applyMirrored(batch, baseOffset, batch.LeaderEpoch())
 	} else {
-		p.apply(batch, baseOffset, nowMillis)
+		p.apply(batch, baseOffset, batch.LeaderEpoch(), nowMillis)
 	}
 }
 
 // applyMirrored tracks open and aborted transactions only. The producer ids are the source's and may be issued here
 // too: remembered sequences or markers would make a local producer's batches and markers look like retries.
-func (p *Partition) applyMirrored(batch record.Batch, baseOffset int64) {
+func (p *Partition) applyMirrored(batch record.Batch, baseOffset int64, leaderEpoch int32) {
 	if isSequenced(batch) && batch.Transactional() {
-		p.txns.apply(batch, baseOffset, p.transactionsMax)
+		p.txns.apply(batch, baseOffset, leaderEpoch, p.transactionsMax)
 		delete(p.txns.markers, batch.ProducerID())
 	}
 }
@@ -53,7 +53,7 @@ func (p *Partition) produceMirrored(nowMillis int64, request *engine.Append, eff
 	case p.mirroredBelow != math.MaxInt32 || request.Batch.BaseOffset() != next:
 		return append(effects, refusal(request, errStaleMirror))
 	}
-	p.applyMirrored(request.Batch, next)
+	p.applyMirrored(request.Batch, next, p.epoch)
 	p.queue.push(parked{append: request, baseOffset: next, maxTimestamp: request.Batch.MaxTimestamp(), end: request.Batch.LastOffset() + 1})
 	return append(effects, engine.Effect{Kind: engine.EffectAppend, Append: request, Epoch: p.epoch})
 }

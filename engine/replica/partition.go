@@ -106,12 +106,12 @@ func (p *Partition) Replay(batch record.Batch) {
 }
 
 // apply updates the side state for a batch that is part of the log, whether produced, copied or replayed.
-func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
+func (p *Partition) apply(batch record.Batch, baseOffset int64, leaderEpoch int32, nowMillis int64) {
 	if !isSequenced(batch) {
 		return
 	}
 	if batch.Transactional() {
-		p.txns.apply(batch, baseOffset, p.transactionsMax)
+		p.txns.apply(batch, baseOffset, leaderEpoch, p.transactionsMax)
 	}
 	switch b := sequencedOf(batch); {
 	case b.epoch < 0 || b.baseSequence < 0: // control batches carry no sequence
@@ -246,7 +246,7 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 	if request.LeaderOnly && p.replicated() {
 		queue = &p.leaderOnly
 	}
-	p.apply(request.Batch, baseOffset, nowMillis)
+	p.apply(request.Batch, baseOffset, p.epoch, nowMillis)
 	if identity.verified {
 		p.txns.remember(request.Batch.ProducerID(), identity)
 	}

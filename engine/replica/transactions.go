@@ -60,6 +60,7 @@ type txnState struct {
 	aborted []abortedTxn // by marker offset; entries are never overwritten
 	// markersFromMillis is a lower bound for the timestamps of the markers that expireMarkers has not found overdue yet.
 	markersFromMillis int64
+	handovers         handovers
 }
 
 // transactions is txnState with the state of its announcement to the engine.
@@ -73,7 +74,7 @@ type transactions struct {
 
 // Transactions implements engine.Replica.
 func (p *Partition) Transactions() engine.TransactionView {
-	return &txnState{open: maps.Clone(p.txns.open), aborted: p.txns.aborted}
+	return &txnState{open: maps.Clone(p.txns.open), aborted: p.txns.aborted, handovers: p.txns.handovers}
 }
 
 // Aborted implements engine.TransactionView.
@@ -138,7 +139,10 @@ func (t *transactions) obsolete(request *engine.Append) bool {
 }
 
 // apply records a transactional batch that is part of the log.
-func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
+func (t *transactions) apply(batch record.Batch, offset int64, leaderEpoch int32, markersMax int) {
+	if leaderEpoch != t.handovers.leaderEpoch {
+		t.noteHandover(offset, leaderEpoch)
+	}
 	id := batch.ProducerID()
 	open, isOpen := t.open[id]
 	kind, serial, isMarker := batch.Marker()

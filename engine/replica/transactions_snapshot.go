@@ -78,6 +78,7 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 			t.open[id] = openTxn{first: offset, epoch: int16(field(3))}
 		case rowMarker:
 			t.setMarker(id, marker{offset: offset, millis: max(field(3)>>markerEpochBits, 0), epoch: int16(field(3)), serial: int32(field(4))})
+			t.handovers.completeFrom = max(t.handovers.completeFrom, offset+1)
 		case rowEnded:
 			t.ended = append(t.ended, endedTxn{first: offset, marker: field(3)})
 		case rowAborted:

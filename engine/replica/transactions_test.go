@@ -114,3 +114,42 @@ func TestTransactionDoesNotContinueInAnEmptyLog(t *testing.T) {
 		l.write(7, 5, 1, ErrOutOfOrderSequence)
 	}
 }
+
+func TestStableOffsetAtTheEndOfAnEpoch(t *testing.T) {
+	l := &txnLog{T: t, p: New(Options{})}
+	l.step(engine.EventOpened, nil)
+	elect := func() { l.p.Step(1, &engine.Event{Kind: engine.EventLead, Epoch: l.p.epoch + 1}, nil) }
+	expect := func(epochEnd, want int64) {
+		t.Helper()
+		if got := l.view.StableAt(epochEnd); got != want {
+			t.Errorf("the stable offset at %d is %d, want %d", epochEnd, got, want)
+		}
+	}
+	elect()
+	l.write(7, 0, 1, nil)
+	l.write(7, -1, 1, nil)
+	elect() // at 2
+	l.write(7, 1, 2, nil)
+	l.write(8, 0, 1, nil)
+	elect() // at 4
+	expect(4, 2)
+	l.write(7, -1, 2, nil)
+	elect() // at 5
+	l.write(8, -1, 1, nil)
+	for epochEnd, want := range map[int64]int64{2: 2, 4: 2, 5: 3, 6: 6} {
+		expect(epochEnd, want)
+	}
+
+	l.p.Restore(l.p.AppendSnapshot(nil))
+	l.step(engine.EventTruncated, nil)
+	expect(5, 0)
+	expect(6, 6)
+
+	for producer := range int64(handoversMax + 1) {
+		l.write(10+producer, 0, 1, nil)
+		elect()
+		l.write(10+producer, -1, 1, nil)
+	}
+	expect(7, 0)
+	expect(9, 8)
+}

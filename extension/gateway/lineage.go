@@ -13,7 +13,7 @@ import (
 )
 
 // afterOutage stands for Latest in a partition that had no leader to ask. Its position has the epoch of that time, and
-// the next leader resolves it to where that epoch ended, however much has been appended since.
+// the next leader resolves it to what Latest was when that epoch ended, however much has been appended since.
 const afterOutage int64 = -3
 
 // position is an offset, which may be Earliest, Latest or afterOutage, with its extension.Lineage.Epoch.

@@ -411,10 +411,18 @@ func (g *Gateway) resolveOffset(ctx context.Context, topic *broker.Topic, q *fet
 		return listed.Offset, err
 	}
 	_, end, err := g.Broker.EpochEnd(ctx, topic, q.Partition, broker.LeaderEpochAny, q.OutageEpoch)
-	if err == nil && end < 0 {
-		err = fail(extension.ErrOutOfRange, "the log of %s-%d has no leader epoch %d", topic.Name, q.Partition, q.OutageEpoch)
+	if err != nil {
+		return 0, err
 	}
-	return min(end, listed.Offset), err
+	if end < 0 {
+		return 0, fail(extension.ErrOutOfRange, "the log of %s-%d has no leader epoch %d", topic.Name, q.Partition, q.OutageEpoch)
+	}
+	if q.Uncommitted {
+		return min(end, listed.Offset), nil
+	}
+	// The transactions that were open at the outage may have committed since, and may begin before the log does.
+	start, err := list(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampEarliest)
+	return min(end, listed.Offset, max(topic.LocalLog(q.Partition).StableAt(end), start.Offset)), err
 }
 
 // hasMore reports whether readable records follow the fetched ones.

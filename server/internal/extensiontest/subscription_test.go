@@ -348,3 +348,35 @@ func TestPatternStartsWhileAPartitionIsOffline(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowDuringAnOutageStartsBeforeAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Settings: map[string]string{"transaction.state.log.num.partitions": "1"}})
+	check(cluster.Server(1).Log().CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 1, ReplicationFactor: 1}))
+	down := int(must(cluster.Server(1).Log().Partitions(ctx, "t"))[0].Leader)
+	log := cluster.Server(down%3 + 1).Log()
+	await(ctx, func() bool { partitions, _ := log.Partitions(ctx, "t"); return len(partitions) > 0 })
+	producer := must(kgo.NewClient(kgo.SeedBrokers(cluster.KafkaAddrs()...), kgo.DefaultProduceTopic("t"), kgo.TransactionalID("x"), kgo.TransactionTimeout(patience)))
+	defer producer.Close()
+	for _, value := range []string{"before", "open"} {
+		check(producer.EndTransaction(ctx, kgo.TryCommit))
+		check(producer.BeginTransaction())
+		check(producer.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
+	}
+	cluster.Stop(down)
+	committed := must(log.Follow(ctx, extension.Selection{Topics: []string{"t"}}))
+	uncommitted := must(log.Follow(ctx, extension.Selection{Topics: []string{"t"}, Uncommitted: true}))
+
+	cluster.Restart(down)
+	check(producer.EndTransaction(ctx, kgo.TryCommit))
+	must(log.Append(ctx, "t", 0, values("after")...))
+	_, _, err := log.Offsets(ctx, "t", 0) // waits for the marker
+	check(err)
+	for want, sub := range map[string]extension.Subscription{"open": committed, "after": uncommitted} {
+		if r, err := first(ctx, sub); string(r.Value) != want {
+			t.Errorf("got %q, %v; want %q", r.Value, err, want)
+		}
+	}
+}
