@@ -70,6 +70,13 @@ type Delivery struct {
 	Topic     string
 	Partition int32
 	Record
+	// Lineage belongs to the offset after the record.
+	Lineage Lineage
+}
+
+// Cursor returns the place after the record.
+func (d Delivery) Cursor() Cursor {
+	return Cursor{Topic: d.Topic, Partition: d.Partition, Offset: d.Offset + 1, Lineage: d.Lineage}
 }
 
 // Lineage identifies the records that precede an offset. Offsets are used again when a topic is deleted and created
@@ -81,7 +88,7 @@ type Delivery struct {
 // the topic. Pass the Lineage if an offset outlives its session, or several readers of a partition share one.
 //
 // Commit and Trim check an offset against the lineage with which the session has read it. If the session has read both
-// the replaced record and the new one, they take the offset for the old one while that may still be acknowledged.
+// the replaced record and the new one, they take the offset for the old one until the group has moved on.
 // CommitCursors and TrimCursor check the caller's Lineage instead, unless it is zero.
 type Lineage struct {
 	// TopicID differs for each topic that has had the name.

@@ -107,7 +107,7 @@ func (s *session) unmarkReported(err error, cursors ...extension.Cursor) error {
 }
 
 // unmarkTopic drops the session's marks in a topic that it has deleted, since it knows that the offsets start over.
-// It keeps the history of subscriptions, whose goroutines may not know.
+// It keeps the history that other readers share, since they may not know.
 func (s *session) unmarkTopic(topic string) {
 	m := s.marks()
 	m.mu.Lock()
@@ -115,7 +115,7 @@ func (s *session) unmarkTopic(topic string) {
 	maps.DeleteFunc(m.last, func(key markKey, last mark) bool { return key.topic == topic && last.setBy == s })
 	for key, spans := range m.histories {
 		if key.topic == topic {
-			m.histories[key] = slices.DeleteFunc(spans, func(read *span) bool { return read.readBy == s && !read.followed })
+			m.histories[key] = slices.DeleteFunc(spans, func(read *span) bool { return read.soleReader == s })
 		}
 	}
 }

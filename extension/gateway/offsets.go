@@ -82,6 +82,9 @@ func (s *session) Committed(ctx context.Context, groupID, name string) (position
 			return err
 		}
 		committed, err := s.g.atCoordinator(ctx, topic, s.g.calls.committed, groupOffsets{Group: groupID, Topic: topic.ID})
+		if err == nil {
+			s.noteStart(topic, groupID)
+		}
 		positions = committed.Positions
 		return err
 	})

@@ -40,17 +40,18 @@ func (s *session) progress(ctx context.Context, topic *broker.Topic, group strin
 	if err != nil {
 		return explainReplaced(err)
 	}
-	if bound, ok := ctx.Value(boundTopicKey{topic.Name}).(string); ok && bound != id && cursors[0].Lineage.TopicID != id {
-		return explainReplaced(errRecreated(topic, cursors[0].Partition))
-	}
-	for _, c := range claims {
+	bound, isBound := ctx.Value(boundTopicKey{topic.Name}).(string)
+	for _, c := range cursors {
+		if isBound && bound != id && c.Lineage.TopicID != id {
+			return explainReplaced(errRecreated(topic, c.Partition))
+		}
 		if err := checkPartition(topic, c.Partition); err != nil {
 			return err
 		}
 	}
 	err = apply(claims)
 	if err == nil {
-		s.noteAccepted(group, claims...)
+		s.noteAccepted(id, group, claims)
 		return nil
 	}
 	if failure := translate(err); failure.Resume != nil {
@@ -69,7 +70,7 @@ func (s *session) progress(ctx context.Context, topic *broker.Topic, group strin
 
 func explainReplaced(err error) error {
 	failure := *translate(err)
-	failure.Message += "; nothing was changed, because the offset may be that of a replaced record: read the new records, or pass their lineage"
+	failure.Message += "; nothing was changed, because the offset may be that of a replaced record: read the new records, and pass on their cursor"
 	return &failure
 }
 
@@ -85,6 +86,10 @@ func (g *Gateway) checkEpoch(ctx context.Context, topic *broker.Topic, q *offset
 	// The log forgets the epochs of deleted records, and no record is lost at or before its start.
 	start, err := g.Broker.ListOffset(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampEarliest)
 	if err != nil || q.Offset <= start.Offset {
+		return err
+	}
+	// A deposed leader lacks the epochs of its successors.
+	if _, err := g.Broker.ListOffset(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampLatest); err != nil {
 		return err
 	}
 	part := broker.FetchPart{Topic: topic, Partition: q.Partition, Offset: q.Offset, LastFetchedEpoch: q.Epoch - 1, DivergingEpoch: epoch, DivergingEnd: end}

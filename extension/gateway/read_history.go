@@ -6,22 +6,27 @@ package gateway
 //
 // Once a reader has moved on to the records that replaced a span, an offset can belong to either. Rejecting a new offset
 // only repeats records, whereas accepting an old one loses them, so the old span wins until span.yields says otherwise.
+// Time does not decide that, and neither does the progress of another group.
 
 import (
+	"cmp"
 	"hash/maphash"
+	"maps"
+	"math"
 	"slices"
-	"time"
 
+	"ringlog/broker"
 	"ringlog/extension"
 )
 
 const (
-	spansMax      = 16 // of a partition
-	spanGroupsMax = 16
-	// rejectionPeriod is how long a span goes on rejecting offsets after its first rejection.
-	rejectionPeriod = 5 * time.Minute
+	spansMax = 16 // of a partition
+	// These bound the groups of a span, for a connection and in process. A span yields to no further group.
+	clientGroupsMax, localGroupsMax = 16, 4096
 	// trimGroup stands for Trim where a group is expected. It is not a valid group id.
 	trimGroup = ""
+	// movedOn is the progress of a group that has had an offset of the replacing records accepted.
+	movedOn = math.MaxInt64
 )
 
 var groupSeed = maphash.MakeSeed()
@@ -32,24 +37,39 @@ type span struct {
 	first, last int64
 	// recordsEnd follows the last record. Transaction markers can put last after it.
 	recordsEnd int64
-	readBy     *session
-	// followed is set if a subscription has read the span. It can move on to a new topic without telling its caller.
-	followed bool
+	// inProcess spans are shared by callers that know nothing of each other.
+	inProcess bool
+	// soleReader is nil if a subscription has read the span, or if several callers in process may have. What one caller
+	// does or is told then says nothing about the others.
+	soleReader *session
 	// reported is set once a caller has been told that the records were replaced.
-	reported   bool
-	rejectedAt time.Time
-	// progress is the highest offset that was accepted or rejected, by the hash of the group.
+	reported bool
+	// progress is the offset below which a group has finished with the span, by the hash of the group.
 	progress map[uint64]int64
 }
 
-// yields reports whether an offset that a later span covers too belongs to that one.
-func (s *span) yields(group string, offset int64) bool {
-	if s.reported && !s.followed {
-		return true
+func groupKey(group string) uint64 { return maphash.String(groupSeed, group) }
+
+// yields reports whether an offset belongs to the records that replaced the span. readAgain says that the session has
+// returned it from those too.
+func (s *span) yields(group uint64, offset int64, readAgain bool) bool {
+	progress := s.progress[group]
+	readerKnows := s.reported && s.soleReader != nil && !s.inProcess
+	return progress == movedOn || readAgain && (offset < progress || readerKnows)
+}
+
+func (s *span) setProgress(group uint64, offset int64) {
+	groupsMax := clientGroupsMax
+	if s.inProcess {
+		groupsMax = localGroupsMax
 	}
-	finished := s.progress[maphash.String(groupSeed, group)] >= s.recordsEnd
-	mayBeRepeated := offset >= s.recordsEnd && !s.reported
-	return finished && !mayBeRepeated
+	if _, exists := s.progress[group]; !exists && len(s.progress) >= groupsMax {
+		return
+	}
+	if s.progress == nil {
+		s.progress = map[uint64]int64{}
+	}
+	s.progress[group] = offset
 }
 
 // history is the spans of a partition, oldest first.
@@ -63,46 +83,91 @@ func (h history) with(page extension.Page, by *session, followed bool) history {
 	}
 	i := slices.IndexFunc(h, func(s *span) bool { return s.lineage == page.Lineage })
 	if i < 0 {
+		added := &span{lineage: page.Lineage, first: first, inProcess: by.conn == nil, soleReader: by, progress: h.progressIn(page.Lineage.TopicID)}
 		if len(h) == spansMax {
 			h = slices.Delete(h, 0, 1)
 		}
 		i = len(h)
-		h = append(h, &span{lineage: page.Lineage, first: first})
+		h = append(h, added)
 	}
 	s := h[i]
+	readTwice := recordsEnd > 0 && first <= s.recordsEnd
+	if followed || s.soleReader != by || s.inProcess && readTwice {
+		s.soleReader = nil
+	}
 	s.first, s.last, s.recordsEnd = min(s.first, first), max(s.last, page.Next), max(s.recordsEnd, recordsEnd)
-	s.readBy, s.followed = by, s.followed || followed
 	return h
 }
 
-// source returns the span that an offset comes from, or nil. topicID is that of the topic which has the name now.
-func (h history) source(topicID, group string, offset int64, now time.Time) *span {
-	if offset <= 0 { // nothing is skipped or deleted, or the leader chooses the offset
-		return nil
-	}
-	for i, s := range h {
-		expired := !s.rejectedAt.IsZero() && now.Sub(s.rejectedAt) >= rejectionPeriod
-		// A truncation leaves the earlier offsets valid, and a new topic does not.
-		if expired || offset > s.last || offset < s.first && s.lineage.TopicID == topicID {
-			continue
-		}
-		readAgain := slices.ContainsFunc(h[i+1:], func(later *span) bool { return offset <= later.last })
-		if !readAgain || !s.yields(group, offset) {
-			return s
+// progressIn returns a copy of the progress in the newest span of a topic, since an election does not end it.
+func (h history) progressIn(topicID string) map[uint64]int64 {
+	for _, s := range slices.Backward(h) {
+		if s.lineage.TopicID == topicID {
+			progress := maps.Clone(s.progress)
+			maps.DeleteFunc(progress, func(_ uint64, offset int64) bool { return offset == movedOn })
+			return progress
 		}
 	}
 	return nil
 }
 
-// advance notes that an offset of a group was accepted, or rejected because its records were replaced.
-func (h history) advance(group string, offset int64) {
-	key := maphash.String(groupSeed, group)
-	for _, s := range h {
-		if s.progress == nil {
-			s.progress = map[uint64]int64{}
+// readAgain reports whether the session has returned an offset from records that may have replaced those of span i.
+// topicID is that of the topic which has the name now.
+func (h history) readAgain(i int, topicID string, offset int64) bool {
+	if h[i].lineage.TopicID == topicID {
+		h = h[i+1:]
+	}
+	return slices.ContainsFunc(h, func(s *span) bool { return s.lineage.TopicID == topicID && s.first <= offset && offset <= s.last })
+}
+
+// source returns the span that an offset comes from, or nil.
+func (h history) source(topicID string, group uint64, offset int64) (source *span) {
+	if offset <= 0 { // nothing is skipped or deleted, or the leader chooses the offset
+		return nil
+	}
+	for i, s := range h {
+		// A truncation leaves the earlier offsets valid, and a new topic does not.
+		recreated := s.lineage.TopicID != topicID
+		if offset > s.last || offset < s.first && !recreated || s.yields(group, offset, h.readAgain(i, topicID, offset)) {
+			continue
 		}
-		if known, exists := s.progress[key]; exists || len(s.progress) < spanGroupsMax {
-			s.progress[key] = max(known, min(offset, s.last))
+		if recreated { // a slow read may have added it after a span of the new topic
+			return s
+		}
+		source = cmp.Or(source, s)
+	}
+	return source
+}
+
+// accept notes that a claim of a group was applied to the topic with that id.
+func (h history) accept(topicID string, group uint64, c claim) {
+	if c.Offset <= 0 { // it fits any topic, so older offsets may still follow
+		return
+	}
+	source := slices.Index(h, c.source)
+	for i, s := range h {
+		switch {
+		case s.lineage.TopicID != topicID, s.yields(group, c.Offset, h.readAgain(i, topicID, c.Offset)):
+			s.setProgress(group, movedOn)
+		case source >= 0 && i >= source: // the group may have gone back
+			s.setProgress(group, c.Offset)
+		default:
+			s.setProgress(group, max(s.progress[group], c.Offset))
+		}
+	}
+}
+
+// reject notes that the records before a claim of a group were replaced. It leaves the progress at or below the
+// offset, so that a repetition is rejected too. REQUIRES: c has a source.
+func (h history) reject(group uint64, c claim) {
+	c.source.reported = true
+	var finished int64
+	if c.Offset >= c.source.recordsEnd {
+		finished = c.source.recordsEnd
+	}
+	for _, s := range h {
+		if s.lineage.TopicID == c.Lineage.TopicID {
+			s.setProgress(group, min(max(s.progress[group], finished), c.Offset))
 		}
 	}
 }
@@ -122,6 +187,26 @@ func (s *session) noteRead(page extension.Page, followed bool) {
 	m.histories[key] = m.histories[key].with(page, s, followed)
 }
 
+// noteStart follows a request for the committed offsets of a group. If the session hears of the group for the first
+// time, its reader begins in this topic, and has no offsets of earlier ones.
+func (s *session) noteStart(topic *broker.Topic, groupID string) {
+	m, id, group := s.marks(), topic.ID.String(), groupKey(groupID)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for partition := range int32(len(topic.Partitions)) {
+		for _, read := range m.histories[markKey{topic.Name, partition}] {
+			if _, known := read.progress[group]; known {
+				continue
+			}
+			if read.lineage.TopicID == id {
+				read.setProgress(group, 0)
+			} else {
+				read.setProgress(group, read.last+1)
+			}
+		}
+	}
+}
+
 // claim is an offset to commit or trim to, with the lineage that the caller or the history has supplied.
 type claim struct {
 	extension.Cursor
@@ -138,7 +223,7 @@ func (s *session) claims(topicID, group string, cursors []extension.Cursor) []cl
 		if c.Lineage != (extension.Lineage{}) {
 			continue
 		}
-		if source := m.histories[markKey{c.Topic, c.Partition}].source(topicID, group, c.Offset, time.Now()); source != nil {
+		if source := m.histories[markKey{c.Topic, c.Partition}].source(topicID, groupKey(group), c.Offset); source != nil {
 			claims[i].Lineage, claims[i].source = source.lineage, source
 		}
 	}
@@ -146,12 +231,12 @@ func (s *session) claims(topicID, group string, cursors []extension.Cursor) []cl
 }
 
 // noteAccepted follows a commit or a trim that has succeeded.
-func (s *session) noteAccepted(group string, claims ...claim) {
+func (s *session) noteAccepted(topicID, group string, claims []claim) {
 	m := s.marks()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range claims {
-		m.histories[markKey{c.Topic, c.Partition}].advance(group, c.Offset)
+		m.histories[markKey{c.Topic, c.Partition}].accept(topicID, groupKey(group), c)
 	}
 }
 
@@ -163,9 +248,5 @@ func (s *session) noteRejected(group string, c claim) {
 	m := s.marks()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	history{c.source}.advance(group, c.Offset)
-	c.source.reported = true
-	if c.source.rejectedAt.IsZero() {
-		c.source.rejectedAt = time.Now()
-	}
+	m.histories[markKey{c.Topic, c.Partition}].reject(groupKey(group), c)
 }

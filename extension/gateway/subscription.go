@@ -46,7 +46,7 @@ func (s *session) Subscribe(ctx context.Context, topic string, partition int32, 
 		sub, err := s.followPatiently(ctx, extension.Selection{Cursors: []extension.Cursor{{Topic: topic, Partition: partition, Offset: offset}}, RequireInRange: true})
 		if err == nil {
 			next := sub.Cursors()[0] // where a caller that counts offsets would subscribe again
-			err = sub.eachRecord(ctx, func(seat *seat, r *extension.Record) bool {
+			err = sub.eachRecord(ctx, func(seat *seat, _ *extension.Lineage, r *extension.Record) bool {
 				next.Offset, next.Lineage.Epoch = seat.at.offset, seat.at.epoch
 				return yield(*r, nil)
 			})
@@ -62,8 +62,8 @@ func (s *session) Subscribe(ctx context.Context, topic string, partition int32, 
 // Records implements extension.Subscription.
 func (sub *subscription) Records(ctx context.Context) iter.Seq2[extension.Delivery, error] {
 	return func(yield func(extension.Delivery, error) bool) {
-		err := sub.eachRecord(ctx, func(s *seat, r *extension.Record) bool {
-			return yield(extension.Delivery{Topic: s.topic, Partition: s.feed.partition, Record: *r}, nil)
+		err := sub.eachRecord(ctx, func(s *seat, lineage *extension.Lineage, r *extension.Record) bool {
+			return yield(extension.Delivery{Topic: s.topic, Partition: s.feed.partition, Record: *r, Lineage: *lineage}, nil)
 		})
 		if err != nil {
 			yield(extension.Delivery{}, err)
@@ -72,12 +72,14 @@ func (sub *subscription) Records(ctx context.Context) iter.Seq2[extension.Delive
 }
 
 // eachRecord keeps the seat just after the record in hand, so that a loop may stop at any record.
-func (sub *subscription) eachRecord(ctx context.Context, use func(*seat, *extension.Record) bool) error {
+func (sub *subscription) eachRecord(ctx context.Context, use func(*seat, *extension.Lineage, *extension.Record) bool) error {
 	var buffer []extension.Record
+	var lineage extension.Lineage // declared here, so that no page escapes to the heap
 	return sub.loop(ctx, 0, &buffer, func(s *seat, page extension.Page) bool {
+		lineage = page.Lineage
 		for i := range page.Records {
 			s.at.offset = page.Records[i].Offset + 1
-			if !use(s, &page.Records[i]) {
+			if !use(s, &lineage, &page.Records[i]) {
 				return false
 			}
 		}
