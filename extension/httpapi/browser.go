@@ -62,7 +62,7 @@ func (x *exchange) checkBrowser() (answered bool, err error) {
 		}
 	}
 	header.Set("Vary", "Origin")
-	header.Set("Access-Control-Expose-Headers", "Retry-After, "+nextOffsetHeader+", "+highWatermarkHeader+", "+lineageHeader)
+	header.Set("Access-Control-Expose-Headers", "Retry-After, "+nextOffsetHeader+", "+highWatermarkHeader+", "+nextCursorHeader)
 	if x.r.Method != http.MethodOptions {
 		return false, nil
 	}

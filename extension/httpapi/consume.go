@@ -9,7 +9,6 @@ import (
 	"math"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"ringlog/extension"
@@ -18,10 +17,7 @@ import (
 const (
 	nextOffsetHeader    = "Ringlog-Next-Offset"
 	highWatermarkHeader = "Ringlog-High-Watermark"
-	lineageHeader       = "Ringlog-Lineage"
-
-	// noLineage as the parameter lineage checks nothing. A tail that has no lineage yet asks for one in its ids with it.
-	noLineage = "none"
+	nextCursorHeader    = "Ringlog-Next-Cursor"
 
 	waitMillisMax = 300_000
 	// keepAlive is how often an idle tail writes, so that proxies keep it open.
@@ -57,20 +53,17 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 	if !x.query.Has("offset") {
 		offset = defaultOffset
 	}
-	switch offset {
-	case "earliest":
-		r.Offset = extension.Earliest
-	case "latest":
-		r.Offset = extension.Latest
-	default:
-		n, failure := strconv.ParseUint(offset, 10, 63)
-		if r.Offset = int64(n); failure != nil {
-			return r, invalid("offset: %.64q is not a non-negative integer, earliest or latest", offset)
-		}
+	var ok bool
+	if r.Offset, ok = parseOffset(offset); !ok {
+		return r, invalid("offset: %.64q is not a non-negative integer, earliest or latest", offset)
 	}
-	if x.query.Has("lineage") && x.query.Get("lineage") != noLineage {
-		lineage, failure := parseLineage(x.query.Get("lineage"))
-		r.Lineage, err = lineage, cmp.Or(err, failure)
+	if x.query.Has("cursor") {
+		if x.query.Has("offset") {
+			return r, invalid("pass either cursor or offset")
+		}
+		var failure error
+		r.Offset, r.Lineage, failure = parseCursor("cursor", x.query.Get("cursor"))
+		err = cmp.Or(err, failure)
 	}
 	r.Wait = time.Duration(optional("max_wait_ms", 0, waitMillisMax, 0)) * time.Millisecond
 	if r.Wait == 0 && x.query.Has("max_wait_ms") {
@@ -80,17 +73,6 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 	r.Uncommitted, r.binary = chosen("isolation", "read_committed", "read_uncommitted"), chosen("encoding", "text", "base64")
 	r.startAtEnd = chosen("start", "earliest", "latest")
 	return r, err
-}
-
-func formatLineage(l extension.Lineage) string { return l.TopicID + "." + strconv.Itoa(int(l.Epoch)) }
-
-func parseLineage(text string) (extension.Lineage, error) {
-	id, digits, _ := strings.Cut(text, ".")
-	epoch, err := strconv.ParseUint(digits, 10, 31)
-	if err != nil || id == "" {
-		return extension.Lineage{}, invalid("lineage: %.64q is not a value of the header %s", text, lineageHeader)
-	}
-	return extension.Lineage{TopicID: id, Epoch: int32(epoch)}, nil
 }
 
 // read is Read with recycled memory, if the session offers that. use must keep nothing of the page's records.
@@ -113,7 +95,8 @@ func (x *exchange) consume() error {
 		header := x.w.Header()
 		header.Set(nextOffsetHeader, strconv.FormatInt(page.Next, 10))
 		header.Set(highWatermarkHeader, strconv.FormatInt(page.HighWatermark, 10))
-		header.Set(lineageHeader, formatLineage(page.Lineage))
+		cursor := formatCursor(page.Cursor())
+		header.Set(nextCursorHeader, cursor)
 		e := encoder{write: x.write, binary: r.binary}
 		if formatOf(x.r.Header.Get("Accept")) == formatNDJSON {
 			header.Set("Content-Type", ndjsonType+withCharset)
@@ -127,7 +110,7 @@ func (x *exchange) consume() error {
 		for i, opening := 0, "{"; i < len(page.Records); i, opening = i+1, ",{" {
 			e.members(opening, &page.Records[i], "}")
 		}
-		e.raw(fmt.Sprintf(`],"next_offset":%d,"start_offset":%d,"high_watermark":%d}`+"\n", page.Next, page.Start, page.HighWatermark))
+		e.raw(fmt.Sprintf(`],"next_offset":%d,"start_offset":%d,"high_watermark":%d,"next_cursor":"%s"}`+"\n", page.Next, page.Start, page.HighWatermark, cursor))
 		return e.flush()
 	})
 }
@@ -174,53 +157,38 @@ func (x *exchange) writeValue(page extension.Page, offset int64) error {
 // eventStream is the format of a tail.
 type eventStream struct {
 	binary bool
-	// lineageInIDs makes an id OFFSET:LINEAGE instead of OFFSET. A client that reconnects sends back nothing else.
-	lineageInIDs bool
-}
-
-// idSuffix returns what follows the offset in an id.
-func (s eventStream) idSuffix(lineage extension.Lineage) string {
-	if !s.lineageInIDs || lineage.TopicID == "" {
-		return ""
-	}
-	return ":" + formatLineage(lineage)
+	// cursorIDs makes an id the cursor after its record, instead of the record's offset. A client that reconnects sends
+	// back nothing else. It is not the default, because clients of release 0.9.0 parse the id as a number.
+	cursorIDs bool
 }
 
 // idBefore returns the id with which a client resumes at a cursor.
 func (s eventStream) idBefore(c extension.Cursor) string {
-	if c.Offset <= 0 {
-		return "-1"
+	if s.cursorIDs {
+		return formatCursor(c)
 	}
-	return strconv.FormatInt(c.Offset-1, 10) + s.idSuffix(c.Lineage)
+	return strconv.FormatInt(max(c.Offset, 0)-1, 10)
 }
 
-// resumeAfter moves a cursor from the URL to the place after an event.
-func resumeAfter(c extension.Cursor, id string) (extension.Cursor, error) {
-	offset, lineage, hasLineage := strings.Cut(id, ":")
-	last, err := number("Last-Event-ID", offset, -1, math.MaxInt64-1)
-	switch {
-	case err != nil:
-	case hasLineage:
-		c.Lineage, err = parseLineage(lineage)
-	case last == -1: // no record precedes it, in whichever topic has the name now
-		c.Lineage = extension.Lineage{}
-	case last+1 != c.Offset: // the epoch belongs to the offset in the URL
-		c.Lineage.Epoch = 0
+// resumeAfter is the inverse of idBefore.
+func (s eventStream) resumeAfter(id string) (int64, extension.Lineage, error) {
+	if s.cursorIDs {
+		return parseCursor("Last-Event-ID", id)
 	}
-	c.Offset = last + 1
-	return c, err
+	last, err := number("Last-Event-ID", id, -1, math.MaxInt64-1)
+	return last + 1, extension.Lineage{}, err
 }
 
-// tail streams server-sent events whose ids are offsets.
+// tail streams server-sent events.
 func (x *exchange) tail() error {
 	r, err := x.parseReading("latest")
 	if err != nil {
 		return err
 	}
-	stream := eventStream{binary: r.binary, lineageInIDs: x.query.Has("lineage")}
+	stream := eventStream{binary: r.binary, cursorIDs: x.query.Has("cursor")}
 	cursor := extension.Cursor{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Lineage: r.Lineage}
 	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
-		if cursor, err = resumeAfter(cursor, id); err != nil {
+		if cursor.Offset, cursor.Lineage, err = stream.resumeAfter(id); err != nil {
 			return err
 		}
 	}
@@ -233,7 +201,6 @@ func (x *exchange) tail() error {
 	start := subscription.Cursors()[0]
 	x.w.Header().Set("Content-Type", "text/event-stream"+withCharset)
 	x.w.Header().Set("X-Accel-Buffering", "no")
-	x.w.Header().Set(lineageHeader, formatLineage(start.Lineage))
 	if err := x.writeEvents(extension.Page{Next: start.Offset, Lineage: start.Lineage}, stream); err != nil {
 		return err
 	}
@@ -264,7 +231,7 @@ func (x *exchange) writeFailure(err error, stream eventStream) error {
 	if failure.Resume != nil {
 		event = fmt.Appendf(event, "id: %s\n", stream.idBefore(*failure.Resume))
 	} else if failure.Code == extension.ErrNotFound {
-		event = append(event, "id: -1\n"...)
+		event = fmt.Appendf(event, "id: %s\n", stream.idBefore(extension.Cursor{Offset: extension.Earliest}))
 	}
 	return x.write(append(event, '\n'))
 }
@@ -274,9 +241,12 @@ func (x *exchange) writeEvents(page extension.Page, stream eventStream) error {
 	if len(page.Records) == 0 { // sets the id without an event, so that a client that has seen none resumes here
 		e.raw("id: " + stream.idBefore(page.Cursor()) + "\n\n")
 	}
-	afterOffset := stream.idSuffix(page.Lineage) + "\ndata: {" // the records of a page have one epoch
+	afterOffset, step := "\ndata: {", int64(0)
+	if stream.cursorIDs { // the records of a page have one epoch
+		afterOffset, step = cursorSuffix(page.Lineage)+afterOffset, 1
+	}
 	for i := range page.Records {
-		e.number("id: ", page.Records[i].Offset)
+		e.number("id: ", page.Records[i].Offset+step)
 		e.members(afterOffset, &page.Records[i], "}\n\n")
 	}
 	err := e.flush()

@@ -149,7 +149,7 @@ func (x *exchange) commit() error {
 		Offsets []struct {
 			Partition *int32  `json:"partition"`
 			Offset    *int64  `json:"offset"`
-			Lineage   *string `json:"lineage"`
+			Cursor    *string `json:"cursor"`
 		} `json:"offsets"`
 	}](x)
 	if err != nil {
@@ -161,17 +161,17 @@ func (x *exchange) commit() error {
 	var positions []extension.Position
 	var cursors []extension.Cursor
 	for i, p := range request.Offsets {
-		if p.Partition == nil || p.Offset == nil {
-			return invalid("entry %d of offsets needs a partition and an offset", i)
+		if p.Partition == nil || (p.Offset == nil) == (p.Cursor == nil) {
+			return invalid("entry %d of offsets needs a partition, and either a cursor or an offset", i)
 		}
-		cursor := extension.Cursor{Topic: x.r.PathValue("topic"), Partition: *p.Partition, Offset: *p.Offset}
-		if p.Lineage != nil && *p.Lineage != noLineage {
-			if cursor.Lineage, err = parseLineage(*p.Lineage); err != nil {
-				return err
-			}
+		cursor := extension.Cursor{Topic: x.r.PathValue("topic"), Partition: *p.Partition}
+		if p.Offset != nil {
+			cursor.Offset = *p.Offset
+		} else if cursor.Offset, cursor.Lineage, err = parseCursor("cursor", *p.Cursor); err != nil {
+			return err
 		}
 		cursors = append(cursors, cursor)
-		positions = append(positions, extension.Position{Partition: *p.Partition, Offset: *p.Offset})
+		positions = append(positions, extension.Position{Partition: cursor.Partition, Offset: cursor.Offset})
 	}
 	if err := x.session.CommitCursors(x.ctx, x.r.PathValue("group"), cursors...); err != nil {
 		return err

@@ -63,7 +63,7 @@ paths:
         - $ref: "#/components/parameters/isolation"
         - $ref: "#/components/parameters/encoding"
         - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: earliest}}
-        - $ref: "#/components/parameters/lineage"
+        - $ref: "#/components/parameters/cursor"
         - {name: max_wait_ms, in: query, description: "How long to wait if there are no records. Without it, a request waits only for open transactions.", schema: {type: integer, minimum: 0, maximum: 300000}}
         - {name: max_bytes, in: query, description: "Size of the records, at most 1 MiB. One record may exceed it.", schema: {type: integer, minimum: 1}}
         - {name: max_records, in: query, schema: {type: integer, minimum: 1}}
@@ -73,7 +73,7 @@ paths:
           headers:
             Ringlog-Next-Offset: {schema: {type: integer, format: int64}}
             Ringlog-High-Watermark: {schema: {type: integer, format: int64}}
-            Ringlog-Lineage: {description: Pass it as lineage with the next offset, schema: {type: string}}
+            Ringlog-Next-Cursor: {description: The cursor for the next request, schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Page"}}
             application/x-ndjson: {schema: {$ref: "#/components/schemas/Record"}}
@@ -101,11 +101,11 @@ paths:
         - $ref: "#/components/parameters/isolation"
         - $ref: "#/components/parameters/encoding"
         - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: latest}}
-        - $ref: "#/components/parameters/lineage"
-        - {name: Last-Event-ID, in: header, description: Resume after the event with this id. Overrides offset., schema: {type: string, pattern: "^(-1|[0-9]+)(:.+)?$"}}
+        - $ref: "#/components/parameters/cursor"
+        - {name: Last-Event-ID, in: header, description: Resume after the event with this id. Overrides cursor and offset., schema: {type: string}}
       responses:
         "200":
-          description: Each event has an offset as its id and a Record as its data. With the parameter lineage, the id is OFFSET:LINEAGE. An event named failure has an Error and ends the stream.
+          description: Each event has a Record as its data. With the parameter cursor, its id is the cursor after the record, and otherwise the offset of the record. An event named failure has an Error and ends the stream.
           content: {text/event-stream: {}}
         default: {$ref: "#/components/responses/Error"}
   /v1/groups/{group}/topics/{topic}/offsets:
@@ -119,7 +119,7 @@ paths:
     post:
       operationId: commitOffsets
       summary: Commit the offsets at which a group without active members continues
-      description: An offset past the end of its partition, or with the lineage of replaced records, gives status 416, and nothing is committed.
+      description: An offset past the end of its partition, or a cursor of replaced records, gives status 416, and nothing is committed.
       parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Commit"}}}}
       responses:
@@ -174,7 +174,7 @@ components:
     partition: {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
     group: {name: group, in: path, required: true, schema: {type: string}}
     key: {name: key, in: query, description: The key for an application/octet-stream body, schema: {type: string}}
-    lineage: {name: lineage, in: query, description: "The header Ringlog-Lineage of the response that gave the offset, or none. The status is 416 if the topic has been created again or its log was truncated since.", schema: {type: string}}
+    cursor: {name: cursor, in: query, description: "Where to start, in place of offset: earliest, latest, an offset, the next_cursor of a response or the id of an event. For the last two, the status is 416 if the topic has been created again or its log was truncated since.", schema: {type: string}}
     isolation: {name: isolation, in: query, schema: {type: string, enum: [read_committed, read_uncommitted], default: read_committed}}
     encoding:
       name: encoding
@@ -235,12 +235,13 @@ components:
         value_base64: {type: [string, "null"], contentEncoding: base64}
     Page:
       type: object
-      required: [records, next_offset, start_offset, high_watermark]
+      required: [records, next_offset, start_offset, high_watermark, next_cursor]
       properties:
         records: {type: array, items: {$ref: "#/components/schemas/Record"}}
         next_offset: {type: integer, format: int64, description: The offset for the next request}
         start_offset: {type: integer, format: int64}
         high_watermark: {type: integer, format: int64}
+        next_cursor: {type: string, description: The cursor for the next request or a commit}
     Jobs:
       type: object
       required: [jobs, unreadable]
@@ -294,11 +295,12 @@ components:
           type: array
           items:
             type: object
-            required: [partition, offset]
+            description: Has either a cursor or an offset
+            required: [partition]
             properties:
               partition: {type: integer}
               offset: {type: integer, format: int64}
-              lineage: {type: string, description: "The header Ringlog-Lineage of the response that gave the offset, or none"}
+              cursor: {type: string, description: The next_cursor of a response or the id of an event}
     Offsets:
       type: object
       required: [offsets]

@@ -49,7 +49,7 @@ func TestHTTPRecordsAndMetadata(t *testing.T) {
 	f.expect(stored(4), produce, gzipped(large), raw, "Content-Encoding: gzip")
 
 	first, second := `{"offset":0,"key":"k","value":"v","timestamp":1,"headers":[{"key":"h","value":"x"}]}`, `{"offset":1,"key":null,"value_base64":"/w==","timestamp":2}`
-	f.expect(`200 {"records":[`+first+","+second+`],"next_offset":2,"start_offset":0,"high_watermark":5}`, consume+"?max_records=2", "")
+	f.expect(`200 {"records":[`+first+","+second+`],"next_offset":2,"start_offset":0,"high_watermark":5,"next_cursor":"2:`, consume+"?max_records=2", "")
 	f.expect(`200 {"records":[`+second+`],"next_offset":2,`, consume+"?offset=1&max_bytes=1", "")
 	f.expect(`200 {"records":[{"offset":2,"key_base64":"aw==","value_base64":null,`, consume+"?offset=2&encoding=base64", "")
 	f.expect(`200 {"records":[{"offset":3,"key":"a b","value_base64":"AP8K",`, consume+"?offset=3", "")
@@ -67,12 +67,10 @@ func TestHTTPRecordsAndMetadata(t *testing.T) {
 	f.expect(stored(5), "POST"+offsets, `{"offsets":[{"partition":0,"offset":5}]}`)
 	f.expect(stored(3), "POST"+offsets, `{"offsets":[{"partition":0,"offset":3}]}`)
 	f.expect(failure(416, "out_of_range"), "POST"+offsets, `{"offsets":[{"partition":0,"offset":6}]}`)
-	withLineage := func(offset int, lineage string) string {
-		return fmt.Sprintf(`{"offsets":[{"partition":0,"offset":%d,"lineage":%q}]}`, offset, lineage)
+	f.expect(stored(3), "POST"+offsets, commitOf(f.expect("200", consume+"?max_records=3", "").Get("Ringlog-Next-Cursor")))
+	for _, body := range []string{commitOf("4:earlier"), commitOf("latest"), `{"offsets":[{"partition":0,"offset":4,"cursor":"4"}]}`, `{"offsets":[{"partition":0}]}`} {
+		f.expect(failure(400, "invalid"), "POST"+offsets, body)
 	}
-	f.expect(stored(3), "POST"+offsets, withLineage(3, f.expect("200", consume+"?offset=0", "").Get("Ringlog-Lineage")))
-	f.expect(failure(416, "out_of_range"), "POST"+offsets, withLineage(4, "earlier.1"))
-	f.expect(failure(400, "invalid"), "POST"+offsets, withLineage(4, "earlier"))
 	f.expect(stored(3), "GET"+offsets, "")
 	member := f.kafka(kgo.ConsumerGroup("a/b"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 	if next := member.PollRecords(f.ctx, 1).Records()[0]; next.Offset != 3 {

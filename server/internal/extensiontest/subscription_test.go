@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -35,57 +36,78 @@ func TestTailOfATrimmedOffsetFailsBeforeItStreams(t *testing.T) {
 	f.expect(failure(416, "out_of_range"), tailRoute+"?offset=0", "")
 }
 
+func commitOf(cursor string) string {
+	return fmt.Sprintf(`{"offsets":[{"partition":0,"cursor":%q}]}`, cursor)
+}
+
 func TestHTTPReadsNoticeARecreatedTopic(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
 	must(f.log.Append(f.ctx, "t", 0, values("old", "old")...))
-	lineage := f.expect("200", consume, "").Get("Ringlog-Lineage")
-	next := "?offset=2&lineage=" + lineage
+	response, _ := f.call(consume, "")
+	var page struct {
+		Cursor string `json:"next_cursor"`
+	}
+	check(json.Unmarshal([]byte(strings.TrimPrefix(response, "200 ")), &page))
+	next := "?cursor=" + page.Cursor
 	f.expect(`200 {"records":[]`, consume+next, "")
-	f.expect(failure(400, "invalid"), consume+"?lineage=x", "")
-	tail := f.open("GET /v1/topics/t/partitions/0/tail"+next, nil)
-	defer tail.Body.Close()
+	for _, query := range []string{"?cursor=", "?cursor=2:x", "?cursor=2:.1", "?cursor=latest:x.1", "?cursor=-3", next + "&offset=2"} {
+		f.expect(failure(400, "invalid"), consume+query, "")
+	}
+	type tail struct{ query, firstID, lastID string }
+	tails := map[tail]*http.Response{{next, page.Cursor, "earliest"}: nil, {"", "1", "-1"}: nil}
+	for want := range tails {
+		tails[want] = f.open(tailRoute+want.query, nil)
+		defer tails[want].Body.Close()
+	}
 
 	check(f.log.DeleteTopic(f.ctx, "t"))
 	must(f.log.Append(f.ctx, "t", 0, values("a", "b", "c")...))
 	f.expect(failure(416, "out_of_range"), consume+next, "")
-	f.expect(failure(416, "out_of_range"), "GET /v1/topics/t/partitions/0/tail"+next, "")
+	f.expect(failure(416, "out_of_range"), tailRoute+next, "")
+	f.expect(failure(416, "out_of_range"), "POST /v1/groups/g/topics/t/offsets", commitOf(page.Cursor))
 	// A browser reconnects with the last id, and must then get the new topic from its start.
-	if events := string(must(io.ReadAll(tail.Body))); !strings.HasPrefix(events, "id: 1:"+lineage+"\n\nevent: failure\n") || !strings.HasSuffix(events, "\nid: -1\n\n") {
-		t.Errorf("the tail sent %q", events)
-	}
-	restarted := f.open(tailRoute+next, nil, "Last-Event-ID: -1")
-	defer restarted.Body.Close()
-	if events, _ := bufio.NewReader(restarted.Body).ReadString('}'); !strings.Contains(events, `"value":"a"`) {
-		t.Errorf("the tail restarts with %q", events)
+	for want, response := range tails {
+		events := string(must(io.ReadAll(response.Body)))
+		if !strings.HasPrefix(events, "id: "+want.firstID+"\n\n") || !strings.HasSuffix(events, "\nid: "+want.lastID+"\n\n") {
+			t.Errorf("the tail sent %q", events)
+		}
+		f.firstEventID(tailRoute+want.query, "a", "Last-Event-ID: "+want.lastID)
 	}
 }
 
 const tailRoute = "GET /v1/topics/t/partitions/0/tail"
 
-func TestEventIDsCarryTheLineage(t *testing.T) {
+// firstEventID checks the value of the first event of a tail.
+func (f *fixture) firstEventID(route, want string, headers ...string) string {
+	f.Helper()
+	tail := f.open(route, nil, headers...)
+	defer tail.Body.Close()
+	events, _ := bufio.NewReader(tail.Body).ReadString('}')
+	before, data, _ := strings.Cut(events, "\ndata: ")
+	if !strings.Contains(data, `"value":"`+want+`"`) {
+		f.Fatalf("got %q, want the value %s", events, want)
+	}
+	return before[strings.LastIndex(before, "id: ")+len("id: "):]
+}
+
+func TestEventIDsAreCursors(t *testing.T) {
 	t.Parallel()
 	f := start(t, "")
 	must(f.log.Append(f.ctx, "t", 0, values("a", "b")...))
-	const route = tailRoute + "?offset=earliest&lineage=none"
-	firstID := func(want string, headers ...string) string {
-		t.Helper()
-		tail := f.open(route, nil, headers...)
-		defer tail.Body.Close()
-		events, _ := bufio.NewReader(tail.Body).ReadString('}')
-		before, data, _ := strings.Cut(events, "\ndata: ")
-		if !strings.Contains(data, `"value":"`+want+`"`) {
-			t.Fatalf("got %q, want the value %s", events, want)
-		}
-		return before[strings.LastIndex(before, "id: ")+len("id: "):]
-	}
-	id := firstID("a")
-	firstID("b", "Last-Event-ID: "+id)
+	const route = tailRoute + "?cursor=earliest"
+	id := f.firstEventID(route, "a")
+	f.firstEventID(route, "b", "Last-Event-ID: "+id)
+	f.expect(`200 {"offsets":[{"partition":0,"offset":1}]}`, "POST /v1/groups/g/topics/t/offsets", commitOf(id))
 	f.expect(failure(400, "invalid"), route, "", "Last-Event-ID: 0:x")
 	f.expect(failure(416, "out_of_range"), route, "", "Last-Event-ID: "+id+"0") // an epoch that the log lacks
 	check(f.log.DeleteTopic(f.ctx, "t"))
 	must(f.log.Append(f.ctx, "t", 0, values("c", "d")...))
 	f.expect(failure(416, "out_of_range"), route, "", "Last-Event-ID: "+id)
+
+	// A bare offset is checked only against the ends of the log.
+	f.firstEventID(tailRoute, "d", "Last-Event-ID: 0")
+	f.expect(failure(416, "out_of_range"), tailRoute, "", "Last-Event-ID: 2")
 }
 
 // followAll streams the records of all topics as lines.
