@@ -19,7 +19,8 @@ type Client struct {
 // offline partition stops no subscription. The records must not change until then is called.
 //
 // If the append fails, Commit, Trim and the acceptance of an earlier job fail with ErrUnavailable in this request and
-// in those that arrive before then is called, until the same records have been stored.
+// in those that arrive before then is called, until the same records have been stored. Afterwards, only the handler
+// and the goroutines that it starts with Go can accept such a job: a worker might have got it from this request.
 //
 // then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
 // in order, but possibly on another goroutine and concurrently with the handler of a later request.

@@ -12,6 +12,10 @@ package extension
 // Trim of a goroutine that an earlier request has started, which is a subscription.
 //
 // A goroutine that the handler starts runs after the report, so its context has an origin that remembers the failure.
+//
+// The handler may also pass a job to a worker, which accepts it when the failure is long over. After that point, only
+// the handler and the goroutines that later requests start can therefore accept the jobs that were fetched before the
+// failure. A job's leader knows when it was fetched, so a connection keeps no list of its jobs.
 
 import (
 	"context"
@@ -19,42 +23,76 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
-// Bounds of what a failure remembers. Beyond them, it blocks more and never less.
+// Bounds of what a connection remembers. Beyond them, it blocks more and never less.
 const (
 	failedWritesMax = 1024
-	laterJobsMax    = 4096
+	// repeatTime is how long after the latest failure a successful append is compared with the failed ones.
+	repeatTime = time.Minute
 )
 
 // appendFailure is the appends that have failed since the last failure was over.
 type appendFailure struct {
 	err        error          // of the latest one
+	at         time.Time      // likewise
 	unreported int            // appends whose function has yet to run
 	unstored   int            // appends that have not been repeated with success
 	writes     map[uint64]int // counts those by fingerprint
-	// laterJobs has the receipts of the jobs that were fetched after the latest append had failed.
-	laterJobs map[string]bool
 	// first is no later than the first request with a failed append, and reported is the last one whose failure is reported.
 	first, reported uint64
 	// last is the last request that had arrived at that report.
 	last uint64
 }
 
+// unstoredWrites has the failed appends that have not been repeated with success. It outlasts an appendFailure.
+type unstoredWrites struct {
+	failedAt  map[uint64]time.Time // by fingerprint
+	forgotten time.Time            // of the latest one whose fingerprint was dropped
+	err       error                // of the latest failure
+}
+
+func (u *unstoredWrites) add(key uint64, at time.Time, err error) {
+	if len(u.failedAt) == failedWritesMax {
+		u.forget()
+	}
+	if u.failedAt == nil {
+		u.failedAt = map[uint64]time.Time{}
+	}
+	u.failedAt[key], u.err = at, err
+}
+
+// latest returns when the last of them failed, or the zero time.
+func (u *unstoredWrites) latest() time.Time {
+	latest := u.forgotten
+	for _, at := range u.failedAt {
+		if at.After(latest) {
+			latest = at
+		}
+	}
+	return latest
+}
+
+// forget drops the fingerprints, so these appends count as unstored for good.
+func (u *unstoredWrites) forget() { u.forgotten, u.failedAt = u.latest(), nil }
+
 // failedAppends tracks the failure of a connection. Requests are numbered from 1.
 type failedAppends struct {
 	arrived, finished atomic.Uint64 // requests
 	current           atomic.Pointer[appendFailure]
-	mu                sync.Mutex // guards changes of current, and the fields of all failures and origins
+	mu                sync.Mutex // guards unstored, changes of current, and the fields of all failures
+	unstored          unstoredWrites
 }
 
 // origin describes a goroutine that was started with Go.
 type origin struct {
 	request uint64 // that has started it; if the handler did not, the last one that had finished
-	// failure had not been reported when the request arrived. It is nil if there is none.
+	// failure is set if an append of the request itself has failed.
 	failure *appendFailure
-	own     bool // an append of the request itself has failed
-	fetches bool // the goroutine has fetched jobs of its own
+	// informed is a time up to which all failures had been reported when the request arrived. It is zero unless the
+	// handler has started the goroutine.
+	informed time.Time
 }
 
 type originKey struct{}
@@ -114,7 +152,8 @@ func (a *failedAppends) failed(w *Write, request uint64) {
 		f = &appendFailure{first: request, writes: map[uint64]int{}}
 		a.current.Store(f)
 	}
-	f.err, f.laterJobs = w.Err, nil
+	f.err, f.at = w.Err, time.Now()
+	a.unstored.add(key, f.at, w.Err)
 	f.unreported++
 	f.unstored++
 	if len(f.writes) < failedWritesMax {
@@ -130,6 +169,7 @@ func (a *failedAppends) stored(topic string, records []Record) {
 	key := fingerprint(topic, records)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	delete(a.unstored.failedAt, key)
 	f := a.current.Load()
 	if f == nil || f.writes[key] == 0 {
 		return
@@ -146,7 +186,9 @@ func (a *failedAppends) report(steps []step, results []Write) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f := a.current.Load()
-	if f != nil && a.open() == nil && slices.ContainsFunc(steps, func(s step) bool { return s.request > f.last }) {
+	if f != nil && a.open() == nil && slices.ContainsFunc(steps, func(s step) bool { return s.request > f.last }) &&
+		(len(a.unstored.failedAt) == 0 || time.Since(f.at) > repeatTime) {
+		a.unstored.forget()
 		a.current.Store(nil) // no later goroutine can belong to it, and later appends need no fingerprint
 	}
 	for i := range steps {
@@ -159,47 +201,41 @@ func (a *failedAppends) report(steps []step, results []Write) {
 			results = results[1:]
 		case s.start != nil:
 			o := &origin{request: s.request}
-			if f != nil && s.request <= f.last {
-				o.failure, o.own = f, s.request == f.reported
+			switch {
+			case f == nil:
+				o.informed = a.unstored.forgotten
+			case s.request == f.reported:
+				o.failure = f
+			case s.request > f.last && f.unreported == 0:
+				o.informed = f.at
 			}
 			s.start = o.attach(s.start)
 		}
 	}
 }
 
-// fetched notes a job that the caller with ctx has got.
-func (a *failedAppends) fetched(ctx context.Context, receipt string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if o := originOf(ctx); o != nil {
-		o.fetches = true
-	}
-	f := a.open()
-	if f == nil || len(f.laterJobs) == laterJobsMax {
-		return
-	}
-	if f.laterJobs == nil {
-		f.laterJobs = map[string]bool{}
-	}
-	f.laterJobs[receipt] = true
+// jobBlock says which jobs must not be accepted. The zero value blocks none.
+type jobBlock struct {
+	fetchedBefore time.Time
+	reported      bool // the frontend has been told of the failure
+	err           error
 }
 
-// blocksJob returns why a job must not be accepted, or nil, and whether the frontend has been told of the failure.
-func (a *failedAppends) blocksJob(ctx context.Context, receipt string) (reported bool, err error) {
+// blocksJobs returns the block for the caller with ctx. It calls inHandler, which is slow, only after a failure.
+func (a *failedAppends) blocksJobs(ctx context.Context, inHandler func() bool) jobBlock {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	f := a.open()
-	if o := originOf(ctx); f == nil && o != nil && !o.fetches {
-		f = o.failure
+	if f := a.open(); f != nil && f.unstored > 0 {
+		return jobBlock{f.at, f.unreported == 0, refusal(f.err)}
 	}
-	if f == nil || f.unstored == 0 {
-		return false, nil
+	failedAt := a.unstored.latest()
+	if failedAt.IsZero() || inHandler() {
+		return jobBlock{}
 	}
-	if f.laterJobs[receipt] {
-		delete(f.laterJobs, receipt)
-		return false, nil
+	if o := originOf(ctx); o != nil && !o.informed.Before(failedAt) {
+		return jobBlock{}
 	}
-	return f.unreported == 0, f.refusal()
+	return jobBlock{failedAt, true, refusal(a.unstored.err)}
 }
 
 // blocksProgress returns why a Commit or a Trim must not proceed, or nil.
@@ -207,15 +243,15 @@ func (a *failedAppends) blocksProgress(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f, o := a.open(), originOf(ctx)
-	if o != nil && o.own && o.failure.unstored > 0 {
-		return o.failure.refusal()
+	if o != nil && o.failure != nil && o.failure.unstored > 0 {
+		return refusal(o.failure.err)
 	}
 	if f == nil || f.unstored == 0 || o != nil && o.request < f.first {
 		return nil
 	}
-	return f.refusal()
+	return refusal(f.err)
 }
 
-func (f *appendFailure) refusal() error {
-	return &Error{Code: ErrUnavailable, Message: "an earlier AppendThen failed and its records have not been stored since: " + f.err.Error(), Record: -1}
+func refusal(cause error) error {
+	return &Error{Code: ErrUnavailable, Message: "an earlier AppendThen failed and its records have not been stored since: " + cause.Error(), Record: -1}
 }

@@ -189,10 +189,12 @@ func (s orderedSession) CommitCursors(ctx context.Context, group string, cursors
 
 func (s orderedSession) FetchJobs(ctx context.Context, request JobRequest, use func(Job) error) error {
 	s.beforeRead(request.Topic, request.Wait)
-	return s.Session.FetchJobs(ctx, request, func(job Job) error {
-		s.pipeline.failures.fetched(ctx, job.Receipt)
-		return use(job)
-	})
+	return s.Session.FetchJobs(ctx, request, use)
+}
+
+// jobKeeper is the broker's Session.
+type jobKeeper interface {
+	AcknowledgeKeeping(ctx context.Context, group, topic string, fetchedBefore time.Time, instead Acknowledgement, refusal error, acks ...Acknowledgement) ([]error, error)
 }
 
 // Acknowledge gives a job back instead of accepting it if its message or its output may have been lost.
@@ -206,37 +208,40 @@ func (s orderedSession) Acknowledge(ctx context.Context, group, topic string, ac
 		return s.Session.Acknowledge(ctx, group, topic, acks...)
 	}
 	ctx, err := s.afterMessages(ctx)
-	unsent := errors.Is(err, errUnsent)
-	if unsent {
-		ctx = context.WithoutCancel(ctx) // it has usually ended with the connection
-	} else if err != nil {
+	block := s.pipeline.failures.blocksJobs(ctx, s.pipeline.inHandler)
+	keeper, keeps := s.Session.(jobKeeper)
+	switch {
+	case errors.Is(err, errUnsent):
+		return s.postponeUnsent(context.WithoutCancel(ctx), group, topic, block, acks) // ctx has usually ended with the connection
+	case err != nil:
 		return nil, err
+	case block.err == nil || !keeps:
+		return s.Session.Acknowledge(ctx, group, topic, acks...)
 	}
-	acks = slices.Clone(acks)
-	refusals := make([]error, len(acks))
-	for i := range acks {
-		if accepts(acks[i]) {
-			acks[i], refusals[i] = s.checkAcceptance(ctx, acks[i], unsent)
-		}
+	instead := Acknowledgement{Outcome: Release, Reason: "an append before the job's acceptance failed"}
+	if block.reported { // the frontend may know that the failure belongs to another job, which a release could make dead
+		instead = Acknowledgement{Outcome: Postpone, Delay: failedOutputDelay}
 	}
-	results, err := s.Session.Acknowledge(ctx, group, topic, acks...)
-	for i := range results {
-		results[i] = cmp.Or(results[i], refusals[i])
-	}
-	return results, err
+	return keeper.AcknowledgeKeeping(ctx, group, topic, block.fetchedBefore, instead, block.err, acks...)
 }
 
-// checkAcceptance returns accept, or what takes its place and why. A job that may have succeeded is postponed, since a
-// release could make it dead.
-func (s orderedSession) checkAcceptance(ctx context.Context, accept Acknowledgement, unsent bool) (Acknowledgement, error) {
-	reported, err := s.pipeline.failures.blocksJob(ctx, accept.Receipt)
-	switch {
-	case err != nil && reported: // the frontend may know that the failure belongs to another job
-		return Acknowledgement{Receipt: accept.Receipt, Outcome: Postpone, Delay: failedOutputDelay}, err
-	case err != nil:
-		return Acknowledgement{Receipt: accept.Receipt, Outcome: Release, Reason: "an append before the job's acceptance failed"}, err
-	case unsent:
-		return Acknowledgement{Receipt: accept.Receipt, Outcome: Postpone}, errUnsent
+// postponeUnsent is Acknowledge with a postponement in place of each acceptance, since those jobs may have succeeded.
+func (s orderedSession) postponeUnsent(ctx context.Context, group, topic string, block jobBlock, acks []Acknowledgement) ([]error, error) {
+	var delay time.Duration
+	if block.err != nil {
+		delay = failedOutputDelay
 	}
-	return accept, nil
+	replaced := slices.Clone(acks)
+	for i, a := range acks {
+		if a.Outcome == Accept {
+			replaced[i] = Acknowledgement{Receipt: a.Receipt, Outcome: Postpone, Delay: delay}
+		}
+	}
+	results, err := s.Session.Acknowledge(ctx, group, topic, replaced...)
+	for i := range results {
+		if acks[i].Outcome == Accept {
+			results[i] = cmp.Or(results[i], block.err, error(errUnsent))
+		}
+	}
+	return results, err
 }

@@ -224,7 +224,7 @@ func (g *Gateway) lockAtPeer(ctx context.Context, topic *broker.Topic, leader in
 		case done <- outcome{response.Body, err}:
 		case <-ctx.Done():
 			_ = g.run(g.closing, giveBackTime, func(ctx context.Context) error { // after a failure, the locks expire
-				g.settle(ctx, topic, request.Worker, response.Body.givenBack(nil))
+				g.settle(ctx, topic, request.Worker, response.Body.givenBack(nil), nil)
 				return nil
 			})
 		}
@@ -327,7 +327,7 @@ func (d *delivery) finish(ctx context.Context) {
 	if len(jobs) > 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveBackTime)
 		defer cancel()
-		d.g.settle(ctx, d.topic, worker{d.group, d.topic.ID, d.security.Principal()}, jobs)
+		d.g.settle(ctx, d.topic, worker{d.group, d.topic.ID, d.security.Principal()}, jobs, nil)
 	}
 }
 

@@ -98,6 +98,14 @@ func (t *leases) grant(l *lease, jobs int64) string {
 	return l.id
 }
 
+// fetchedBy reports whether a lease was granted at or before a time.
+func (t *leases) fetchedBy(id string, limit time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l := t.granted[id]
+	return l != nil && !l.fetched.After(limit)
+}
+
 // acknowledge starts parts, each of one job, and returns the session on which to await them. It fails if the worker
 // has no such lease.
 func (t *leases) acknowledge(id string, w worker, parts []broker.ShareAcks) (*broker.ShareSession, error) {
