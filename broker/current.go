@@ -31,10 +31,12 @@ func (b *Broker) AwaitCurrent(ctx context.Context) error {
 	return b.options.Cluster.Currency.AwaitCurrent(ctx)
 }
 
-// mayOutrunMetadata reports whether a log may have records that are newer than this broker's ACLs. A leader that was
-// replaced while a fetch waited can copy its successor's records before it receives a revocation that preceded them.
-// It gets no new lease until it has caught up.
-func (b *Broker) mayOutrunMetadata(log *engine.Log) bool {
+// mayLackMetadata reports whether changes may have gone ahead without this broker. It gets no new lease until it has caught up.
+func (b *Broker) mayLackMetadata() bool {
 	c := b.options.Cluster
-	return c != nil && !(c.LeaseValid() && b.Current()) && log.State().Role.Kind == engine.RoleFollower
+	return c != nil && !(c.LeaseValid() && b.Current())
 }
+
+// mayOutrunMetadata reports whether a log may have records that are newer than the ACLs of such a broker. A leader that
+// was replaced while a fetch waited can copy its successor's records before it receives a revocation that preceded them.
+func mayOutrunMetadata(log *engine.Log) bool { return log.State().Role.Kind == engine.RoleFollower }

@@ -298,8 +298,18 @@ func (f *Fetch) Cancel() {
 	}
 }
 
+func hasRecords(read *engine.Read) bool {
+	for i := range read.Parts {
+		if read.Parts[i].Bytes > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // readDone takes the engine's answer over.
 func (f *Fetch) readDone(read *engine.Read) {
+	outdated := !f.internal && hasRecords(read) && f.broker.mayLackMetadata()
 	for i := range read.Parts {
 		from, to := &read.Parts[i], &f.Parts[f.partOf[i]]
 		err := from.Err
@@ -315,7 +325,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage
 		}
 		start := f.broker.tiers.PossibleLogStart(to.Topic, to.Partition, from.Frontiers.Start)
-		if f.beyondReplica(to, from) || from.Bytes > 0 && !f.internal && f.broker.mayOutrunMetadata(from.Log) {
+		if f.beyondReplica(to, from) || outdated && from.Bytes > 0 && mayOutrunMetadata(from.Log) {
 			err = ErrNotLeader
 		}
 		if errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset > from.Frontiers.HighWatermark && from.Offset <= from.Frontiers.Next {

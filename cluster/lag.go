@@ -6,11 +6,12 @@ package cluster
 //
 //	any state ── pause ──────────────▶ catchingUp
 //	current ──── a voter is ahead ───▶ catchingUp
+//	stranded ─── a leader is back ───▶ catchingUp
 //	any state ── index reached ──────▶ current
 //	any state ── index not reached ──▶ behind if the quorum has a leader, and otherwise stranded
 //
-// A survey needs no controller and writes nothing, so an election delays no request. A broker that reaches no voter
-// cannot tell whether it is the last one running. It has nothing to catch up with, and counts as current.
+// A survey needs no controller and writes nothing, so an election delays only a broker that is behind. One that reaches
+// no voter cannot tell whether it is the last one running. It has nothing to catch up with, and counts as current.
 
 import (
 	"context"
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/pacing"
+	"ringlog/raftctl"
 )
 
 const (
@@ -58,9 +60,10 @@ func (s *lagState) tick(now time.Duration) {
 	s.tickedAt = now
 }
 
-// foundAhead notes that a voter has newer metadata. Requests do not wait again for a broker that has failed to catch up.
-func (s *lagState) foundAhead() {
-	if s.phase == lagCurrent {
+// foundAhead notes that a voter has newer metadata. Requests do not wait again for a broker that has failed to catch up,
+// unless the quorum was down then and works now.
+func (s *lagState) foundAhead(hasLeader bool) {
+	if s.phase == lagCurrent || s.phase == lagStranded && hasLeader {
 		s.phase = lagCatchingUp
 	}
 }
@@ -159,40 +162,68 @@ func (n *Node) catchUpWithVoters() {
 		n.updateLag(func(s *lagState) { began = s.tickedAt })
 		reached, hasLeader := true, false
 		if services := n.services.Load(); services != nil { // startup catches up by itself
-			var index uint64
-			if index, hasLeader = n.newestApplied(); index > n.image().Index {
-				n.updateLag((*lagState).foundAhead)
-			}
-			ctx, cancel := context.WithTimeout(n.ctx, catchUpTimeout)
-			reached = services.AwaitIndex(ctx, index) == nil
-			cancel()
+			reached, hasLeader = n.awaitVoters(services)
 		}
 		n.updateLag(func(s *lagState) { s.finishSurvey(began, reached, hasLeader) })
 	}
 }
 
-// newestApplied returns the highest index that a majority of the voters report, or those that respond in time, and whether
-// another voter has a leader.
-func (n *Node) newestApplied() (uint64, bool) {
+// awaitVoters waits until requests see the metadata that the voters have. If they do not in time, it reports whether the
+// quorum has a leader.
+func (n *Node) awaitVoters(services *Services) (reached, hasLeader bool) {
+	index, witness := n.newestApplied()
+	expired, cancel := context.WithTimeout(n.ctx, 0)
+	defer cancel()
+	if services.AwaitIndex(expired, index) == nil { // requests can see an older image than this node has applied
+		return true, false
+	}
+	n.updateLag(func(s *lagState) { s.foundAhead(witness != noWitness) })
+	waiting, cancel := context.WithTimeout(n.ctx, catchUpTimeout)
+	defer cancel()
+	if services.AwaitIndex(waiting, index) == nil {
+		return true, false
+	}
+	if witness == noWitness {
+		return false, false
+	}
+	asking, cancel := context.WithTimeout(n.ctx, lagInterval)
+	defer cancel()
+	status, err := n.progressOf(asking, witness) // it may not have noticed the loss of its leader before the wait
+	return false, err != nil || status.LeaderID >= 0
+}
+
+const noWitness = -1
+
+// newestApplied returns the highest index that a majority of the voters report, or those that respond in time. witness
+// is another voter that has a leader, or noWitness.
+func (n *Node) newestApplied() (uint64, int32) {
 	var mu sync.Mutex
 	var index uint64
-	var hasLeader bool
+	witness := int32(noWitness)
 	voters, _ := n.image().Voters()
 	n.askUntilEnough(n.ctx, voters, len(voters)/2+1, func(ctx context.Context, voter int32) bool {
-		status, err := n.calls.progress.Call(ctx, voter, struct{}{})
-		if err != nil { // the voter may have closed a connection during the pause
-			status, err = n.calls.progress.Call(ctx, voter, struct{}{})
-		}
+		status, err := n.progressOf(ctx, voter)
 		if err != nil {
 			return false
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		index = max(index, status.Applied)
-		hasLeader = hasLeader || voter != n.id() && status.LeaderID >= 0 && slices.Contains(status.Voters, voter)
+		if voter != n.id() && status.LeaderID >= 0 && slices.Contains(status.Voters, voter) {
+			witness = voter
+		}
 		return true
 	})
 	mu.Lock()
 	defer mu.Unlock()
-	return index, hasLeader
+	return index, witness
+}
+
+// progressOf tries twice, because the voter may have closed a connection during a pause.
+func (n *Node) progressOf(ctx context.Context, voter int32) (raftctl.Status, error) {
+	status, err := n.calls.progress.Call(ctx, voter, struct{}{})
+	if err != nil {
+		return n.calls.progress.Call(ctx, voter, struct{}{})
+	}
+	return status, nil
 }

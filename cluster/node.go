@@ -77,7 +77,7 @@ type Services struct {
 	Channels map[string]func(from int32, conn net.Conn)
 	// Call serves Node.Call.
 	Call peer.CallHandler
-	// AwaitIndex returns once clients see the image with that index.
+	// AwaitIndex returns once clients see the image with that index. If they do already, a broker ignores ctx.
 	AwaitIndex func(ctx context.Context, index uint64) error
 	// Stalled reports whether the disk has stopped responding.
 	Stalled func() bool

@@ -20,6 +20,7 @@ var errUnknownSession = fmt.Errorf("%w: no connection of this principal has that
 func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 	body := bytes.Clone(c.body)
 	c.frame.Release()
+	_ = c.broker.AwaitCurrent(ctx) // for a change of the user; a broker that stays behind goes on, as in catchUp
 	var request wire.Authenticate
 	if err = new(wire.Codec).Decode(body, &request); err == nil && request.Mechanism != "" {
 		err = c.security.Begin(request.Mechanism)

@@ -2,6 +2,7 @@ package native
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/internal/base/limits"
 	wire "ringlog/internal/nativewire"
+	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/test/kit/ringlogtest"
 	"ringlog/test/kit/testenv"
@@ -318,4 +320,28 @@ func TestControlRequestsAreBounded(t *testing.T) {
 		t.Error("a Ping was not answered within Receive")
 	}
 	c.expect(wire.KindPing, 2)
+}
+
+// laggingNode is a broker.Currency that is never current.
+type laggingNode struct{ waited bool }
+
+func (n *laggingNode) Current() bool { return false }
+
+func (n *laggingNode) AwaitCurrent(context.Context) error {
+	n.waited = true
+	return nil
+}
+
+func TestLoginWaitsForMissedMetadata(t *testing.T) {
+	node := new(laggingNode)
+	defaults, _ := meta.NewDefaults(nil)
+	b := broker.New(broker.Options{
+		Engine: brokertest.NewEngine(), Controller: brokertest.NewController(), NewReplica: func(string) engine.Replica { return nil },
+		Defaults: defaults, Cluster: &broker.Cluster{Currency: node},
+	})
+	c := newFakeConn(t, b, buffer.NewPool("test", 4<<20))
+	c.send(encode(wire.KindAuthenticate, 1, &wire.Authenticate{Mechanism: "PLAIN"}))
+	if c.next(); !node.waited {
+		t.Error("the login was checked against outdated users")
+	}
 }
