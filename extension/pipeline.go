@@ -396,7 +396,7 @@ var renderers = sync.Pool{New: func() any { return bufio.NewWriter(nil) }}
 
 // render returns the bytes of steps, and calls the functions of their appends.
 func (p *pipeline) render(steps []step, results []Write) []byte {
-	if len(steps) == 2 && steps[1].frame != nil && len(results) == 0 {
+	if len(steps) == 2 && steps[0].start == nil && steps[1].frame != nil && len(results) == 0 {
 		return steps[0].text
 	}
 	defer p.failures.report(steps, results)

@@ -56,6 +56,7 @@ func TestFailedAppendKeepsItsInput(t *testing.T) {
 		{"worker without a failure", [][2]string{{"worker fetch say\n", "said\n"}, {"hand\n", "ok\n"}}, 0},
 		{"worker after retries", [][2]string{{"worker fetch fail say\n", "said\n"}, {"fail say\n", "said\n"}, {"retry hand\n", "ok\n"}}, 0},
 		{"worker with a later job", [][2]string{{"worker fail say\n", "said\n"}, {"fetch hand\n", "ok\n"}}, 0},
+		{"subscription without a response", [][2]string{{"subscribe\nsay\n", "said\n"}, {"fail wake\n", "ok\n"}}, 0},
 		{"earlier subscription", [][2]string{{"subscribe say\n", "said\n"}, {"fail wake\n", "ok\n"}}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
