@@ -191,12 +191,19 @@ func (a *failedAppends) report(steps []step, results []Write) {
 		a.unstored.forget()
 		a.current.Store(nil) // no later goroutine can belong to it, and later appends need no fingerprint
 	}
+	var started []*origin // since the last failed append
 	for i := range steps {
 		switch s := &steps[i]; {
 		case s.then != nil:
 			if results[0].Err != nil {
 				f.unreported--
 				f.reported, f.last = s.request, a.arrived.Load()
+				for _, o := range started { // a request may call Go before AppendThen
+					if o.request == s.request {
+						o.failure = f
+					}
+				}
+				started = nil
 			}
 			results = results[1:]
 		case s.start != nil:
@@ -209,7 +216,7 @@ func (a *failedAppends) report(steps []step, results []Write) {
 			case s.request > f.last && f.unreported == 0:
 				o.informed = f.at
 			}
-			s.start = o.attach(s.start)
+			s.start, started = o.attach(s.start), append(started, o)
 		}
 	}
 }

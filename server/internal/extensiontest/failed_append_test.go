@@ -44,6 +44,7 @@ func TestFailedAppendKeepsItsInput(t *testing.T) {
 		{"same request", [][2]string{{"fetch fail finish\n", blocked}}, 2},
 		{"after a flush", [][2]string{{"fetch fail flush finish\n", blocked}}, 1},
 		{"goroutine of the request", [][2]string{{"fetch fail go\n", blocked}}, 1},
+		{"goroutine that the request starts first", [][2]string{{"fetch go fail\n", blocked}}, 1},
 		{"pipelined request", [][2]string{{"fetch fail flush\nfinish\n", blocked}}, 1},
 		{"after another append", [][2]string{{"fetch fail flush other finish\n", blocked}}, 1},
 		{"after the response", [][2]string{{"fetch fail say\n", "said\n"}, {"finish\n", passed}}, 0},
