@@ -56,6 +56,15 @@ type Remains struct {
 // Kept counts the offsets that have an intact batch.
 func (r *Remains) Kept() int64 { return r.End - r.Start - r.GapOffsets }
 
+// keptFrom is Kept without the offsets below start. It assumes that the gaps that are not listed come after start.
+func (r *Remains) keptFrom(start int64) int64 {
+	kept := r.End - max(r.Start, start) - r.GapOffsets
+	for _, gap := range r.Gaps {
+		kept += max(min(gap.To, start)-gap.From, 0)
+	}
+	return max(kept, 0)
+}
+
 // Partition is the plan for one partition.
 type Partition struct {
 	Topic     string `json:"topic"`

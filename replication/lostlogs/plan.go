@@ -1,6 +1,7 @@
 package lostlogs
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -66,12 +67,18 @@ func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) 
 	return plan, true
 }
 
-// moreComplete returns the replica that reaches further, or a if they are equal. a may be nil.
+// moreComplete returns the replica that keeps more offsets, then the one that reaches further, or else a, which may be
+// nil. The end alone says little: of a log whose directory is gone, the commit journal still has the last few records.
+// Offsets that one of the two has deleted, as by retention, do not count for the other.
 func moreComplete(a, b *Replica) *Replica {
 	switch {
 	case a == nil, a.Kept() == 0 && b.Kept() > 0:
 		return b
-	case b.Kept() > 0 && (b.End > a.End || b.End == a.End && b.Kept() > a.Kept()):
+	case b.Kept() == 0:
+		return a
+	}
+	start := max(a.Start, b.Start)
+	if cmp.Or(cmp.Compare(b.keptFrom(start), a.keptFrom(start)), cmp.Compare(b.End, a.End), cmp.Compare(b.Kept(), a.Kept())) > 0 {
 		return b
 	}
 	return a

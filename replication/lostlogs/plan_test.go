@@ -14,6 +14,12 @@ func TestPlan(t *testing.T) {
 	}
 	changed := func(r Replica, change func(*Replica)) Replica { change(&r); return r }
 	lost := replica(1, StateLost, 10)
+	withGap := func(r Replica, from, to int64) Replica {
+		r.Gaps, r.GapOffsets = []Range{{from, to}}, to-from
+		return r
+	}
+	journalOnly := withGap(replica(1, StateLost, 350), 0, 312)
+	trimmed := changed(replica(2, StateLost, 110), func(r *Replica) { r.Start = 90 })
 	for name, c := range map[string]struct {
 		topic     meta.Topic
 		leader    int32
@@ -24,22 +30,28 @@ func TestPlan(t *testing.T) {
 		next      int64
 		refusal   string
 	}{
-		"the longer remains go on":   {responses: []Replica{lost, replica(2, StateLost, 20)}, broker: 2, next: 1e9},
-		"an empty replica does not":  {responses: []Replica{replica(1, StateLost, 0), replica(2, StateUsable, 0)}, broker: 1, next: 1e9},
-		"nor does a shorter one":     {responses: []Replica{lost, replica(2, StateUsable, 9)}, broker: 1, next: 1e9},
-		"a longer one is elected":    {responses: []Replica{lost, replica(2, StateUsable, 10)}, broker: 1, refusal: "elect --unclean"},
-		"an eligible one takes over": {eligible: []int32{2}, responses: []Replica{lost, replica(2, StateUsable, 0)}},
-		"nothing is lost":            {responses: []Replica{replica(1, StateUsable, 1), replica(2, StateOffline, 0)}},
-		"a broker is down":           {responses: []Replica{lost}, broker: 1, refusal: "brokers [2]"},
-		"a disk is offline":          {responses: []Replica{lost, replica(2, StateOffline, 0)}, broker: 1, refusal: "brokers [2]"},
-		"a broker has another log":   {responses: []Replica{lost, changed(replica(2, StateLost, 0), func(r *Replica) { r.Log = "old" })}, broker: 1, refusal: "brokers [2]"},
-		"--partial goes on":          {responses: []Replica{lost}, request: Request{Partial: true}, broker: 1, next: 1e9},
-		"but not without the leader": {leader: 2, responses: []Replica{lost}, request: Request{Partial: true}, broker: 1, refusal: "its leader"},
-		"a log cannot be read":       {responses: []Replica{lost, changed(replica(2, StateLost, 0), func(r *Replica) { r.Error = "denied" })}, broker: 1, refusal: "denied"},
-		"a group was further":        {responses: []Replica{lost, replica(2, StateLost, 0), {Broker: 3, CommittedMax: 1_950_000_000}}, broker: 1, next: 3e9},
-		"the operator knows more":    {responses: []Replica{lost, replica(2, StateLost, 0)}, request: Request{NextOffset: 7e9}, broker: 1, next: 7e9},
-		"a mirror keeps its offsets": {topic: meta.Topic{Mirror: &meta.TopicMirror{}}, responses: []Replica{lost, replica(2, StateLost, 0)}, broker: 1, next: 10},
-		"an absurd commit is capped": {responses: []Replica{lost, replica(2, StateLost, 0), {Broker: 3, CommittedMax: 1<<63 - 1}}, broker: 1, next: 17_593e9},
+		"the longer remains go on":    {responses: []Replica{lost, replica(2, StateLost, 20)}, broker: 2, next: 1e9},
+		"a short tail does not":       {responses: []Replica{journalOnly, replica(2, StateLost, 312)}, broker: 2, next: 1e9},
+		"nor beside a usable log":     {responses: []Replica{journalOnly, replica(2, StateUsable, 312)}, broker: 1, refusal: "elect --unclean"},
+		"a tail with more goes on":    {responses: []Replica{journalOnly, replica(2, StateLost, 37)}, broker: 1, next: 1e9},
+		"the end decides a tie":       {responses: []Replica{replica(2, StateLost, 38), journalOnly}, broker: 1, next: 1e9},
+		"deleted records are no gain": {responses: []Replica{replica(1, StateLost, 100), trimmed}, broker: 2, next: 1e9},
+		"a gap among them is no loss": {responses: []Replica{withGap(replica(1, StateLost, 111), 0, 90), trimmed}, broker: 1, next: 1e9},
+		"an empty replica does not":   {responses: []Replica{replica(1, StateLost, 0), replica(2, StateUsable, 0)}, broker: 1, next: 1e9},
+		"nor does a shorter one":      {responses: []Replica{lost, replica(2, StateUsable, 9)}, broker: 1, next: 1e9},
+		"a longer one is elected":     {responses: []Replica{lost, replica(2, StateUsable, 10)}, broker: 1, refusal: "elect --unclean"},
+		"an eligible one takes over":  {eligible: []int32{2}, responses: []Replica{lost, replica(2, StateUsable, 0)}},
+		"nothing is lost":             {responses: []Replica{replica(1, StateUsable, 1), replica(2, StateOffline, 0)}},
+		"a broker is down":            {responses: []Replica{lost}, broker: 1, refusal: "brokers [2]"},
+		"a disk is offline":           {responses: []Replica{lost, replica(2, StateOffline, 0)}, broker: 1, refusal: "brokers [2]"},
+		"a broker has another log":    {responses: []Replica{lost, changed(replica(2, StateLost, 0), func(r *Replica) { r.Log = "old" })}, broker: 1, refusal: "brokers [2]"},
+		"--partial goes on":           {responses: []Replica{lost}, request: Request{Partial: true}, broker: 1, next: 1e9},
+		"but not without the leader":  {leader: 2, responses: []Replica{lost}, request: Request{Partial: true}, broker: 1, refusal: "its leader"},
+		"a log cannot be read":        {responses: []Replica{lost, changed(replica(2, StateLost, 0), func(r *Replica) { r.Error = "denied" })}, broker: 1, refusal: "denied"},
+		"a group was further":         {responses: []Replica{lost, replica(2, StateLost, 0), {Broker: 3, CommittedMax: 1_950_000_000}}, broker: 1, next: 3e9},
+		"the operator knows more":     {responses: []Replica{lost, replica(2, StateLost, 0)}, request: Request{NextOffset: 7e9}, broker: 1, next: 7e9},
+		"a mirror keeps its offsets":  {topic: meta.Topic{Mirror: &meta.TopicMirror{}}, responses: []Replica{lost, replica(2, StateLost, 0)}, broker: 1, next: 10},
+		"an absurd commit is capped":  {responses: []Replica{lost, replica(2, StateLost, 0), {Broker: 3, CommittedMax: 1<<63 - 1}}, broker: 1, next: 17_593e9},
 	} {
 		p := meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2}, Logs: logs, ELR: c.eligible}
 		if c.leader != 0 {
