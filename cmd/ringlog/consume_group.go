@@ -62,7 +62,7 @@ func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Po
 	if stored {
 		starts = nil // an offset that is missing later belongs to a new topic of the same name
 	}
-	if c.client, err = c.app.connect(ctx, c.groupOptions(topics, starts)...); err != nil {
+	if c.client, err = c.app.connect(ctx, append(c.fetchOptions(), c.groupOptions(topics, starts)...)...); err != nil {
 		return err
 	}
 	defer c.client.CloseAllowingRebalance()
@@ -131,9 +131,8 @@ func committedOffset(commits kadm.OffsetResponses, at topicPartition) int64 {
 func (c *consumeRun) groupOptions(topics []string, starts map[string]map[int32]kgo.Offset) []kgo.Opt {
 	var member *kgo.Client
 	return []kgo.Opt{
-		kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(topics...), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(),
-		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.FetchIsolationLevel(c.isolationLevel()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.RebalanceTimeout(max(readTimeout, c.readerTimeout)),
+		kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(topics...), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
+		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.RebalanceTimeout(max(readTimeout, c.readerTimeout)),
 		// Offer every standard assignor, to be able to join a group of any other client.
 		kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer(), kgo.CooperativeStickyBalancer()),
 		kgo.OnOffsetsFetched(func(_ context.Context, client *kgo.Client, _ *kmsg.OffsetFetchResponse) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +16,9 @@ import (
 // refusalPause lies between two polls while the broker answers with errors that may pass: the client, told to hand them
 // out, asks again as soon as they are taken.
 const refusalPause = 100 * time.Millisecond
+
+// backoffMin and backoffMax are the Kafka client's default bounds of the wait before it repeats a failed request.
+const backoffMin, backoffMax = 250 * time.Millisecond, 5 * time.Second
 
 // idleCheck is how long consume waits for records before it checks on its topics, the cluster and the group.
 const idleCheck = time.Second
@@ -62,6 +66,14 @@ func (p *poller) poll(ctx context.Context, recordsMax int) (fetches kgo.Fetches,
 		fmt.Fprintf(p.app.errorOutput, "%v; waiting for a response\n", p.app.unreachable(err))
 	}
 	return nil, false, p.awaitBroker(ctx)
+}
+
+// backoff is the client's wait after a number of failures in a row. It stays well below --timeout, because poll takes a
+// silence of that length for the end of the errors.
+func (p *poller) backoff(failures int) time.Duration {
+	const doublingsMax = 5
+	wait := min(backoffMin<<min(max(failures-1, 0), doublingsMax), backoffMax, p.app.timeout/2)
+	return wait - rand.N(wait/5+1) // consumers that failed together do not return together
 }
 
 // awaitBroker returns when a broker responds or ctx ends. It fails if the login is rejected.

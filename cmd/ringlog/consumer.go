@@ -47,7 +47,7 @@ type consumeRun struct {
 
 // run prints the records of topics between two positions.
 func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.Position) (err error) {
-	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchIsolationLevel(c.isolationLevel()), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
+	c.client, err = c.app.connect(ctx, c.fetchOptions()...)
 	if err != nil {
 		return err
 	}
@@ -78,6 +78,12 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 		return c.runGroup(ctx, topics, from)
 	}
 	return c.printAll(ctx, topics)
+}
+
+// fetchOptions are those of the client that printAll polls, with or without a group.
+func (c *consumeRun) fetchOptions() []kgo.Opt {
+	return []kgo.Opt{kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchIsolationLevel(c.isolationLevel()), kgo.KeepControlRecords(),
+		kgo.KeepRetryableFetchErrors(), kgo.RetryBackoffFn(c.backoff)}
 }
 
 func (c *consumeRun) isolationLevel() kgo.IsolationLevel {
