@@ -191,9 +191,12 @@ func TestRestoredLeaderServesNoRecordOfAGap(t *testing.T) {
 	must(t, g.Start(t.Context()))
 	g.electBroker(1)
 
-	read := fmt.Sprint("consume orders -n 1 --json --from ", g.lost[0].First)
+	// All records after the gap belong to the aborted transaction.
+	read := fmt.Sprint("consume orders -n 1 --json --isolation read_uncommitted --from ", g.lost[0].First)
 	if output, _ := g.exec(append(g.argv(read), "--timeout", "2s")); strings.Contains(output, `"offset":`) {
 		t.Errorf("a record of the gap is served: %.80s", output)
+	} else if !strings.Contains(output, `"error":`) {
+		t.Errorf("consume does not give up: %q", output)
 	}
 	g.awaitRemedy("records-unreadable", "cannot set them aside")
 	must(t, chattr("-i"))

@@ -38,8 +38,9 @@ func (in *incident) deadOnlyDisk() {
 }
 
 func (in *incident) deadLastCopy() {
-	in.loseDisks(in.victim)
-	in.resolve("broker-down", "may have a last copy", chores{"discard.last.copies": in.discardLastCopies}, "record-single")
+	in.victim.Kill()
+	in.resolve("broker-down", "its disks are lost", chores{"empty data directories": func() { in.loseDisks(in.victim) },
+		"discard.last.copies": in.discardLastCopies}, "record-single")
 	must(in.t, in.victim.Start(in.t.Context()))
 	in.resolve("partitions-offline", "no such replica can return", nil)
 }
