@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/test/kit/testenv"
 )
@@ -67,10 +68,12 @@ func TestRunningNodeRejoinsAMajorityFromBeforeItsRecovery(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	all, majority := []int32{1, 2, 3}, []int32{1, 3}
+	// Node 2 claims a quorum for up to two election timeouts after it has lost it. The restored nodes would yield to that.
+	quorumLoss := step{Action: Wait, Duration: 4 * time.Second}
 	findings, report := execute(t, Plan{Deployment: deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 3}},
 		Steps: []step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Snapshot, Nodes: majority, What: "old"},
 			{Action: Kill, Nodes: all}, {Action: Recover}, {Action: Start, Nodes: all}, {Action: Settle},
-			{Action: Stop, Nodes: majority}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}}})
+			{Action: Stop, Nodes: majority}, quorumLoss, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}}})
 	if len(findings) > 0 || !strings.Contains(report, "make node 2 join") {
 		t.Error(report)
 	}
