@@ -142,6 +142,7 @@ func TestMemberWithoutARecordIsCheckedAgainstItsUsersAndACLs(t *testing.T) {
 	open := securityPolicy{byDefault: true, unsecured: true, has: map[string]bool{"clients.sasl": false, clientLogin: false, clientACLs: false}}
 	onlyLogin := securityPolicy{byDefault: true, has: map[string]bool{"clients.sasl": true, clientLogin: true, clientAnyLogin: true, clientACLs: false}}
 	onlyAdmin := securityPolicy{byDefault: true, has: open.has}
+	onlyACLs := securityPolicy{byDefault: true, has: map[string]bool{"clients.sasl": false, clientLogin: false, clientACLs: true}}
 	loginRecord, adminRecord := securityRecord{"clients.sasl": {on: true}}, securityRecord{"admin.sasl": {on: true}}
 	for name, c := range map[string]struct {
 		level  meta.FeatureLevel
@@ -152,6 +153,9 @@ func TestMemberWithoutARecordIsCheckedAgainstItsUsersAndACLs(t *testing.T) {
 	}{
 		"users at level 5":               {5, []meta.Command{user}, nil, open, cluster.ErrSecurityRemoved},
 		"ACLs at level 5":                {5, []meta.Command{acl}, nil, open, cluster.ErrSecurityRemoved},
+		"users and an authorizer":        {5, []meta.Command{user, acl}, nil, onlyACLs, nil},
+		"users and a secured admin port": {5, []meta.Command{user}, nil, onlyAdmin, nil},
+		"ACLs and a secured admin port":  {5, []meta.Command{user, acl}, nil, onlyAdmin, cluster.ErrSecurityRemoved},
 		"neither at level 5":             {5, nil, nil, open, nil},
 		"an open member at level 6":      {6, []meta.Command{user, acl}, nil, open, nil},
 		"a secured member at level 6":    {6, []meta.Command{user, secured}, nil, open, cluster.ErrSecurityRemoved},

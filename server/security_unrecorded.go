@@ -74,14 +74,16 @@ func (p securityPolicy) checkStoredAccess(node int32, own, notes securityRecord,
 	if _, registered := stored.Node(node); stored.Clustered() && !registered {
 		return nil
 	}
+	// While the node has an authorizer or a secured port, its settings were not lost. A record of only the admin or peer
+	// port says nothing about clients.
+	mayBeLost := p.unsecured && !own.coversClients()
 	// Before finalization, a record says nothing about ACLs.
 	omitsACLs := !stored.Finalized(meta.FeatureDefaultSecurity) && own["clients.sasl"].number == 0 && own["clients.certificates"].number == 0
-	// A record of only the admin or peer port says nothing about clients. While such a port is secured, the settings were not lost.
-	omitsClients := p.unsecured && !own.coversClients()
 	implied := securityRecord{}
 	for name, lacking := range p.unenforced(stored.Access()) {
-		unrecorded := len(own) == 0 || omitsClients || name == clientACLs && omitsACLs
-		if lacking && unrecorded && !notes[unenforcedPrefix+name].on {
+		// Any broker can store users, but ACLs prove that there was an authorizer, so they count whatever else the node has.
+		counts := mayBeLost || name == clientACLs && (len(own) == 0 || omitsACLs)
+		if lacking && counts && !notes[unenforcedPrefix+name].on {
 			implied[name] = protectionState{on: true}
 		}
 	}

@@ -69,6 +69,7 @@ func TestStoredUsersAndACLsStandInForTheRecord(t *testing.T) {
 		"users":                      {[]string{unrecorded, mixed}, storeUser, []startup{bare(false), bare(false), with(true, sasl)}},
 		"ACLs":                       {withACLs, storeACL, []startup{bare(false), with(true, acls)}},
 		"only the authorizer lost":   {withACLs, storeACL, []startup{with(false, sasl)}},
+		"users and an authorizer":    {slices.Concat(withACLs, []string{mixed}), storeUser, []startup{bare(false), with(true, acls), bare(false)}},
 		"one of two listeners":       {[]string{mixed}, storeUser, []startup{with(true, mixed), bare(false)}},
 		"a secured admin port too":   {withAdmin, storeUser, []startup{bare(false), with(true, withAdmin...), bare(false)}},
 		"logins that are not stored": {[]string{mixed}, nil, []startup{bare(false), {file: file}, with(true, "ringlog.remove.security=sasl:1"), bare(true)}},
