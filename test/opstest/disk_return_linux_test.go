@@ -42,7 +42,7 @@ func TestOnlyDiskRecoversFromAFailedFsync(t *testing.T) {
 	}{
 		"journal, standalone": {false, "*.journal", 1},
 		"journal, cluster":    {true, "*.journal", 1},
-		"segment, standalone": {false, "*.log", 100 << 10},
+		"segment, standalone": {false, "*.log", 512 << 10}, // too large for the journal, whose fsync would make it durable
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "journal, standalone" {
@@ -61,9 +61,12 @@ func TestOnlyDiskRecoversFromAFailedFsync(t *testing.T) {
 			epoch := s.leaderEpoch("orders")
 
 			faulty.Fail(faultfs.Flush, c.pattern, syscall.EIO)
-			client := s.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
+			client := s.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerBatchMaxBytes(1<<20))
 			if client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, c.bytes)}).FirstErr() == nil {
 				t.Fatal("a record was acknowledged without an fsync")
+			}
+			if faulty.Met() == 0 {
+				t.Fatal("the record was rejected although no fsync has failed")
 			}
 			s.awaitRemedy("logs-failed", "without a restart")
 			faulty.Heal()

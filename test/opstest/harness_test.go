@@ -159,9 +159,10 @@ func runJSON[T any](s *site, line string) (value T) {
 }
 
 func (s *site) client(options ...kgo.Opt) *kgo.Client {
-	options = append([]kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}, options...) // the last partitioner wins
+	defaults := []kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerBatchMaxBytes(128 << 10)}
+	options = append(defaults, options...) // the last value wins
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Brokers()...), kgo.MetadataMinAge(20*time.Millisecond), kgo.ProducerLinger(0),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(128<<10))...)
+		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	must(s.t, err)
 	s.t.Cleanup(client.Close)
 	return client
