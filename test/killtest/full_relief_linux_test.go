@@ -32,7 +32,7 @@ func TestAllDisksAreFull(t *testing.T) {
 		{"cluster to the last block", 3, 1, true, keptBytes},
 	} {
 		for name, command := range map[string]string{
-			"delete": "topic delete large --yes", "trim": "topic trim large --to end --yes", "retention": "config set topic large retention.ms=1ms",
+			"delete": "topic delete large --yes", "trim": "topic trim large --to end --yes", "retention": "config set topic large retention.ms=1ms --yes",
 		} {
 			t.Run(c.name+" "+name, func(t *testing.T) {
 				s := &diskSite{t: t}

@@ -186,7 +186,7 @@ func TestRoomForSalvageEndsADisputeWithoutLoss(t *testing.T) {
 	s.restoreAll()
 	s.write()
 	s.startAndDiscard(s.Nodes[2])
-	s.awaitRemedy("partitions-disputed", "make room for salvage")
+	s.awaitRemedy("partitions-disputed", "Make room for salvage")
 	s.run("config set broker 3 ringlog.salvage.max.bytes=100000000", "")
 	must(t, s.AwaitInSync(t.Context()))
 	s.awaitRemedy("records-salvaged", "salvage replay")
