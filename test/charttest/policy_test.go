@@ -2,7 +2,8 @@ package charttest
 
 import (
 	"fmt"
-	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -60,10 +61,14 @@ func TestPolicyValues(t *testing.T) {
 	expectRules(t, render(t, "--is-upgrade"), nodesOnly, repairPod, "[{9092}] from ["+ownNamespace+"]", openAdmin)
 }
 
-// The pods get no volumes, and so stay pending.
+// The upgrades start from the chart of 0.8.0, the last that has no policy by default. The pods get no volumes, and so stay pending.
 func TestUpgradeCutsOffNoClient(t *testing.T) {
 	useTools(t)
 	t.Parallel()
+	oldChart := filepath.Join(t.TempDir(), "ringlog.tgz")
+	if exec.Command("git", "-C", "../..", "archive", "--prefix=ringlog/", "--output="+oldChart, "36ac7c71:tools/packaging/helm/ringlog").Run() != nil {
+		t.Skip(noHistory)
+	}
 	const cutsOff = "would cut off clients"
 	reuse := func(n namespace, args ...string) error {
 		return n.helm(append([]string{"upgrade", "--reuse-values", "ringlog", chart}, args...)...)
@@ -71,11 +76,8 @@ func TestUpgradeCutsOffNoClient(t *testing.T) {
 	scenario := func(name string, steps func(*testing.T, namespace), install ...string) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if _, err := os.Stat(releaseSource); err != nil {
-				t.Skip(noHistory)
-			}
 			n := newNamespace(t, "policy-"+name)
-			must(t, n.helm(append([]string{"install", "ringlog", releaseSource + "tools/packaging/helm/ringlog"}, install...)...))
+			must(t, n.helm(append([]string{"install", "ringlog", oldChart}, install...)...))
 			steps(t, n)
 		})
 	}

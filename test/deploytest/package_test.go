@@ -18,12 +18,13 @@ func TestPackagesIncludeLinkedFiles(t *testing.T) {
 	deb := t.TempDir()
 	shell(t, `dpkg --extract "$1" "$2"`, artifact(t, ".deb"), deb)
 	link := regexp.MustCompile(`\]\(([\w./-]+)[)#]`)
+	code := regexp.MustCompile("(?ms)^```.*?^```")
 	for _, manual := range []string{unpacked, deb + "/usr/share/doc/ringlog"} {
 		shell(t, `for path in docs monitoring/{alerts.yaml,dashboard.json} tools/packaging/{seccomp.json,helm}; do diff -r $path "$1/$path"; done`, manual)
 		for page := range strings.SplitSeq(shell(t, `find "$1" -name '*.md'`, manual), "\n") {
 			text, err := os.ReadFile(page)
 			must(t, err)
-			for _, match := range link.FindAllStringSubmatch(string(text), -1) {
+			for _, match := range link.FindAllStringSubmatch(code.ReplaceAllString(string(text), ""), -1) {
 				if _, err := os.Stat(filepath.Join(filepath.Dir(page), match[1])); err != nil {
 					t.Errorf("%s: broken link %s", page, match[1])
 				}
