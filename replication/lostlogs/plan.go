@@ -24,7 +24,7 @@ const NextOffsetMax = 1 << 44
 // acceptance, because a usable replica leads or is about to.
 func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) (plan Partition, needed bool) {
 	plan = Partition{Topic: topic.Name, Partition: p.ID}
-	var best, usable *Replica
+	var lostReplicas, usableReplicas []*Replica
 	knownEnd := p.Reached
 	unseen := slices.Clone(p.Replicas)
 	for i := range responses {
@@ -41,16 +41,20 @@ func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) 
 			if replica.Error != "" {
 				plan.Error = fmt.Sprintf("broker %d cannot read its log: %s", replica.Broker, replica.Error)
 			}
-			best = moreComplete(best, replica)
+			lostReplicas = append(lostReplicas, replica)
 		case slices.Contains(p.ISR, replica.Broker) || slices.Contains(p.ELR, replica.Broker):
 			return plan, false
 		default:
-			usable = moreComplete(usable, replica)
+			usableReplicas = append(usableReplicas, replica)
 		}
 	}
-	if best == nil {
+	if len(lostReplicas) == 0 {
 		return plan, false
 	}
+	best := mostComplete(lostReplicas)
+	// An unclean election of a replica that ends earlier would use offsets again.
+	usableReplicas = slices.DeleteFunc(usableReplicas, func(r *Replica) bool { return r.Kept() == 0 || r.End < best.End })
+	rival := mostComplete(append(usableReplicas, best))
 	slices.Sort(plan.Groups)
 	plan.Broker, plan.Log, plan.Cause, plan.Remains, plan.KnownEnd = best.Broker, best.Log, best.Cause, best.Remains, knownEnd
 	switch {
@@ -59,29 +63,29 @@ func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) 
 		plan.Error = fmt.Sprintf("its leader, broker %d, cannot be inspected; try again when it is up with all its disks, or fenced", p.Leader)
 	case len(unseen) > 0 && !r.Partial:
 		plan.Error = fmt.Sprintf("the replicas on brokers %v cannot be inspected and may be intact; start them with all their disks, or add --partial", unseen)
-	case usable != nil && usable.Kept() > 0 && moreComplete(usable, best) == usable:
-		plan.Error = fmt.Sprintf("the replica on broker %d has more; run ringlog cluster elect --unclean %s", usable.Broker, adminwire.Operands(topic.Name))
+	case rival != best:
+		plan.Error = fmt.Sprintf("the replica on broker %d has more; run ringlog cluster elect --unclean %s", rival.Broker, adminwire.Operands(topic.Name))
 	default:
 		plan.Token, plan.NextOffset = best.Token, nextOffset(topic, plan.Remains, r.NextOffset)
 	}
 	return plan, true
 }
 
-// moreComplete returns the replica that keeps more offsets, then the one that reaches further, or else a, which may be
-// nil. The end alone says little: of a log whose directory is gone, the commit journal still has the last few records.
-// Offsets that one of the two has deleted, as by retention, do not count for the other.
-func moreComplete(a, b *Replica) *Replica {
-	switch {
-	case a == nil, a.Kept() == 0 && b.Kept() > 0:
-		return b
-	case b.Kept() == 0:
-		return a
+// mostComplete returns the replica that keeps the most offsets, then the one that reaches furthest, then the first.
+// The end alone says little: of a log whose directory is gone, the commit journal still has the last few records.
+// Offsets that one replica has deleted, as by retention, do not count for the others.
+func mostComplete(replicas []*Replica) *Replica {
+	keeping := slices.DeleteFunc(slices.Clone(replicas), func(r *Replica) bool { return r.Kept() == 0 })
+	if len(keeping) == 0 {
+		return replicas[0]
 	}
-	start := max(a.Start, b.Start)
-	if cmp.Or(cmp.Compare(b.keptFrom(start), a.keptFrom(start)), cmp.Compare(b.End, a.End), cmp.Compare(b.Kept(), a.Kept())) > 0 {
-		return b
+	var start int64
+	for _, r := range keeping {
+		start = max(start, r.Start)
 	}
-	return a
+	return slices.MaxFunc(keeping, func(a, b *Replica) int {
+		return cmp.Or(cmp.Compare(a.keptFrom(start), b.keptFrom(start)), cmp.Compare(a.End, b.End), cmp.Compare(a.Kept(), b.Kept()))
+	})
 }
 
 // nextOffset leaves no gap in a mirrored partition, whose offsets are the source's, or in an internal one. The

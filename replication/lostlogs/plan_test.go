@@ -32,7 +32,7 @@ func TestPlan(t *testing.T) {
 	}{
 		"the longer remains go on":    {responses: []Replica{lost, replica(2, StateLost, 20)}, broker: 2, next: 1e9},
 		"a short tail does not":       {responses: []Replica{journalOnly, replica(2, StateLost, 312)}, broker: 2, next: 1e9},
-		"nor beside a usable log":     {responses: []Replica{journalOnly, replica(2, StateUsable, 312)}, broker: 1, refusal: "elect --unclean"},
+		"no election reuses offsets":  {responses: []Replica{journalOnly, replica(2, StateUsable, 312)}, broker: 1, next: 1e9},
 		"a tail with more goes on":    {responses: []Replica{journalOnly, replica(2, StateLost, 37)}, broker: 1, next: 1e9},
 		"the end decides a tie":       {responses: []Replica{replica(2, StateLost, 38), journalOnly}, broker: 1, next: 1e9},
 		"deleted records are no gain": {responses: []Replica{replica(1, StateLost, 100), trimmed}, broker: 2, next: 1e9},
@@ -83,5 +83,16 @@ func TestPlanGoesOnAboveAnEarlierReplacement(t *testing.T) {
 	missing := Replica{Broker: 1, State: StateLost, Log: p.LogID.String()}
 	if plan, _ := Plan(new(meta.Topic), p, []Replica{missing}, Request{}); plan.NextOffset != 2e9 {
 		t.Errorf("the plan is %+v", plan)
+	}
+}
+
+func TestChoiceAmongThreeReplicasIgnoresTheirOrder(t *testing.T) {
+	head := &Replica{Broker: 1, Remains: Remains{End: 100}}
+	tail := &Replica{Broker: 2, Remains: Remains{End: 150, Gaps: []Range{{0, 95}}, GapOffsets: 95}}
+	trimmed := &Replica{Broker: 3, Remains: Remains{Start: 90, End: 110}}
+	for _, replicas := range [][]*Replica{{head, tail, trimmed}, {trimmed, head, tail}, {tail, trimmed, head}} {
+		if chosen := mostComplete(replicas); chosen != tail {
+			t.Errorf("with broker %d first, broker %d is chosen", replicas[0].Broker, chosen.Broker)
+		}
 	}
 }
