@@ -21,6 +21,7 @@ type Client struct {
 // If the append fails, Commit, Trim and the acceptance of an earlier job fail with ErrUnavailable in this request and
 // in those that arrive before then is called, until the same records have been stored. Afterwards, only the handler
 // and the goroutines that it starts with Go can accept such a job: a worker might have got it from this request.
+// Likewise, only they can commit or trim past the records that this request has read.
 //
 // then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
 // in order, but possibly on another goroutine and concurrently with the handler of a later request.
@@ -39,7 +40,7 @@ func (c *Client) AppendBatch(ctx context.Context, topic string, partition int32,
 	writes := []Write{{Topic: topic, Partition: partition, Records: records, OneBatch: true}}
 	c.pipeline.conn.AppendAll(ctx, writes)
 	if writes[0].Err == nil {
-		c.pipeline.failures.stored(topic, records)
+		c.pipeline.failures.stored(topic, records, nil)
 	}
 	return writes[0].Stored, writes[0].Err
 }

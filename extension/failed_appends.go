@@ -16,6 +16,7 @@ package extension
 // The handler may also pass a job to a worker, which accepts it when the failure is long over. After that point, only
 // the handler and the goroutines that later requests start can therefore accept the jobs that were fetched before the
 // failure. A job's leader knows when it was fetched, so a connection keeps no list of its jobs.
+// held_inputs.go does the like for a position that the handler passes on.
 
 import (
 	"context"
@@ -81,8 +82,9 @@ func (u *unstoredWrites) forget() { u.forgotten, u.failedAt = u.latest(), nil }
 type failedAppends struct {
 	arrived, finished atomic.Uint64 // requests
 	current           atomic.Pointer[appendFailure]
-	mu                sync.Mutex // guards unstored, changes of current, and the fields of all failures
+	mu                sync.Mutex // guards unstored, held, changes of current, and the fields of all failures
 	unstored          unstoredWrites
+	held              heldInputs
 }
 
 // origin describes a goroutine that was started with Go.
@@ -133,7 +135,7 @@ func (a *failedAppends) open() *appendFailure {
 func (a *failedAppends) ended(writes []Write, request uint64) {
 	for i := range writes {
 		if writes[i].Err == nil {
-			a.stored(writes[i].Topic, writes[i].Records)
+			a.stored(writes[i].Topic, writes[i].Records, writes[i].reads)
 		}
 	}
 	for i := range writes {
@@ -154,6 +156,7 @@ func (a *failedAppends) failed(w *Write, request uint64) {
 	}
 	f.err, f.at = w.Err, time.Now()
 	a.unstored.add(key, f.at, w.Err)
+	a.held.add(w, key, f.at)
 	f.unreported++
 	f.unstored++
 	if len(f.writes) < failedWritesMax {
@@ -162,7 +165,7 @@ func (a *failedAppends) failed(w *Write, request uint64) {
 }
 
 // stored notes a successful append, which may repeat a failed one.
-func (a *failedAppends) stored(topic string, records []Record) {
+func (a *failedAppends) stored(topic string, records []Record, reads *requestReads) {
 	if a.current.Load() == nil {
 		return
 	}
@@ -170,6 +173,7 @@ func (a *failedAppends) stored(topic string, records []Record) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.unstored.failedAt, key)
+	a.held.release(key, reads)
 	f := a.current.Load()
 	if f == nil || f.writes[key] == 0 {
 		return
@@ -186,7 +190,7 @@ func (a *failedAppends) report(steps []step, results []Write) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f := a.current.Load()
-	if f != nil && a.open() == nil && slices.ContainsFunc(steps, func(s step) bool { return s.request > f.last }) &&
+	if f != nil && a.open() == nil && len(a.held) == 0 && slices.ContainsFunc(steps, func(s step) bool { return s.request > f.last }) &&
 		(len(a.unstored.failedAt) == 0 || time.Since(f.at) > repeatTime) {
 		a.unstored.forget()
 		a.current.Store(nil) // no later goroutine can belong to it, and later appends need no fingerprint
@@ -245,13 +249,20 @@ func (a *failedAppends) blocksJobs(ctx context.Context, inHandler func() bool) j
 	return jobBlock{failedAt, true, refusal(a.unstored.err)}
 }
 
-// blocksProgress returns why a Commit or a Trim must not proceed, or nil.
-func (a *failedAppends) blocksProgress(ctx context.Context) error {
+// blocksProgress returns why a Commit or a Trim to cursors must not proceed, or nil.
+func (a *failedAppends) blocksProgress(ctx context.Context, inHandler func() bool, cursors []Cursor) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f, o := a.open(), originOf(ctx)
 	if o != nil && o.failure != nil && o.failure.unstored > 0 {
 		return refusal(o.failure.err)
+	}
+	var informed time.Time
+	if o != nil {
+		informed = o.informed
+	}
+	if err := a.held.blocking(cursors, informed); err != nil && !inHandler() {
+		return refusal(err)
 	}
 	if f == nil || f.unstored == 0 || o != nil && o.request < f.first {
 		return nil

@@ -91,4 +91,6 @@ type Write struct {
 
 	Stored []Position
 	Err    error
+
+	reads *requestReads // of the request that has called AppendThen
 }

@@ -69,12 +69,12 @@ type topicBinder interface {
 }
 
 // beforeProgress precedes a Commit or a Trim, and returns its context.
-func (s orderedSession) beforeProgress(ctx context.Context, topic string) (context.Context, error) {
+func (s orderedSession) beforeProgress(ctx context.Context, topic string, cursors ...Cursor) (context.Context, error) {
 	if binder, ok := s.Session.(topicBinder); ok { // the topic may be created again during the waits
 		ctx = binder.BindTopic(ctx, topic)
 	}
 	s.pipeline.storeNow()
-	if err := s.pipeline.failures.blocksProgress(ctx); err != nil {
+	if err := s.pipeline.failures.blocksProgress(ctx, s.pipeline.inHandler, cursors); err != nil {
 		return ctx, err
 	}
 	return s.afterMessages(ctx)
@@ -89,7 +89,7 @@ func (s orderedSession) Append(ctx context.Context, topic string, partition int3
 	s.pipeline.storeNow()
 	stored, err := s.Session.Append(ctx, topic, partition, records...)
 	if err == nil {
-		s.pipeline.failures.stored(topic, records)
+		s.pipeline.failures.stored(topic, records, nil)
 	}
 	return stored, err
 }
@@ -105,7 +105,7 @@ func (s orderedSession) DeleteTopic(ctx context.Context, name string) error {
 }
 
 func (s orderedSession) Trim(ctx context.Context, topic string, partition int32, offset int64) (int64, error) {
-	ctx, err := s.beforeProgress(ctx, topic)
+	ctx, err := s.beforeProgress(ctx, topic, Cursor{Topic: topic, Partition: partition, Offset: offset})
 	if err != nil {
 		return 0, err
 	}
@@ -113,7 +113,7 @@ func (s orderedSession) Trim(ctx context.Context, topic string, partition int32,
 }
 
 func (s orderedSession) TrimCursor(ctx context.Context, cursor Cursor) (int64, error) {
-	ctx, err := s.beforeProgress(ctx, cursor.Topic)
+	ctx, err := s.beforeProgress(ctx, cursor.Topic, cursor)
 	if err != nil {
 		return 0, err
 	}
@@ -122,13 +122,21 @@ func (s orderedSession) TrimCursor(ctx context.Context, cursor Cursor) (int64, e
 
 func (s orderedSession) Read(ctx context.Context, request ReadRequest, use func(Page) error) error {
 	s.beforeRead(request.Topic, request.Wait)
-	return s.Session.Read(ctx, request, use)
+	if !s.pipeline.handlerReads(ctx) {
+		return s.Session.Read(ctx, request, use)
+	}
+	return s.Session.Read(ctx, request, func(page Page) error {
+		s.pipeline.notePage(page)
+		return use(page)
+	})
 }
 
 func (s orderedSession) Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		s.beforeRead(topic, 0) // an append may create the topic, or move Latest
-		s.Session.Subscribe(ctx, topic, partition, offset)(yield)
+		noting(ctx, s.pipeline, s.Session.Subscribe(ctx, topic, partition, offset), func(r Record) {
+			s.pipeline.noteRead(partitionKey{topic, partition}, offsetRange{r.Offset, r.Offset + 1})
+		})(yield)
 	}
 }
 
@@ -140,7 +148,11 @@ func (s orderedSession) Follow(ctx context.Context, selection Selection) (Subscr
 	if s.pipeline.appending(selected) {
 		s.pipeline.storeNow()
 	}
-	return s.Session.Follow(ctx, selection)
+	subscription, err := s.Session.Follow(ctx, selection)
+	if err != nil {
+		return nil, err
+	}
+	return notedSubscription{subscription, s.pipeline}, nil
 }
 
 func (s orderedSession) Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error) {
@@ -169,7 +181,11 @@ func (s orderedSession) Partitions(ctx context.Context, topic string) ([]Partiti
 }
 
 func (s orderedSession) Commit(ctx context.Context, group, topic string, positions ...Position) error {
-	ctx, err := s.beforeProgress(ctx, topic)
+	cursors := make([]Cursor, len(positions))
+	for i, position := range positions {
+		cursors[i] = Cursor{Topic: topic, Partition: position.Partition, Offset: position.Offset}
+	}
+	ctx, err := s.beforeProgress(ctx, topic, cursors...)
 	if err != nil {
 		return err
 	}
@@ -180,7 +196,7 @@ func (s orderedSession) CommitCursors(ctx context.Context, group string, cursors
 	if len(cursors) == 0 {
 		return nil
 	}
-	ctx, err := s.beforeProgress(ctx, cursors[0].Topic)
+	ctx, err := s.beforeProgress(ctx, cursors[0].Topic, cursors...)
 	if err != nil {
 		return err
 	}

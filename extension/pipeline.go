@@ -66,6 +66,7 @@ type pipeline struct {
 	holding   bool          // Write adds a step instead of sending
 	marked    bool          // the buffer of response starts with a byte that is not text; see mark
 	streaming bool          // part of the response has been sent, so the handler holds sending
+	reads     *requestReads // of the last request that has read records
 
 	// The locks are taken in this order.
 	responding sync.Mutex
@@ -160,6 +161,7 @@ func (p *pipeline) appendThen(w Write, then func(*bufio.Writer, []Position, erro
 	for i := range w.Records {
 		bytes += len(w.Records[i].Key) + len(w.Records[i].Value)
 	}
+	w.reads = p.currentReads()
 	p.mu.Lock()
 	if len(p.collected) == 0 {
 		p.collector = p.request()

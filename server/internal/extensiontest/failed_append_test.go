@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"strings"
 	"testing"
@@ -159,4 +160,107 @@ func TestWorkerKeepsTheJobOfAFailedAppendAtAnotherNode(t *testing.T) {
 		err = <-accepted
 	}
 	check(err)
+}
+
+// The committer is started by the first request, like a loop that commits the latest position now and then.
+func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
+	t.Parallel()
+	const blocked, passed = "unavailable unavailable unavailable unavailable\n", "ok ok ok ok\n"
+	for _, c := range []struct {
+		name string
+		// Each request is sent after the response to the one before. The digit of an action is an offset.
+		requests []string
+		want     string
+	}{
+		{"Read", []string{"read0 fail", "hand1"}, blocked},
+		{"Subscribe", []string{"subscribe0 fail", "hand1"}, blocked},
+		{"Records", []string{"records0 fail", "hand1"}, blocked},
+		{"Pages", []string{"pages0 fail", "hand1"}, blocked},
+		{"in the same request", []string{"read0 fail hand1"}, blocked},
+		{"position of a later write", []string{"read0 fail", "read1 write", "hand2"}, blocked},
+		{"another write of the request", []string{"read0 fail flush write", "hand1"}, blocked},
+		{"only the second read", []string{"read0 read1 fail", "hand1"}, blocked},
+		{"read again without a write", []string{"read0 fail", "read0", "hand1"}, blocked},
+		{"partly processed again", []string{"read0 read1 fail", "read0 write", "hand2"}, blocked},
+		{"one retry of two equal writes", []string{"read0 fail", "read1 fail", "retry", "hand2"}, blocked},
+		{"up to the input", []string{"read1 fail", "hand1"}, passed},
+		{"after a retry", []string{"read0 fail", "retry", "hand1"}, passed},
+		{"two retries of two equal writes", []string{"read0 fail", "read1 fail", "retry", "write", "retry", "hand2"}, passed},
+		{"processed again", []string{"read0 read1 fail", "read0 write", "read1 write", "hand2"}, passed},
+		{"unrelated failure", []string{"read0 write", "fail", "hand1"}, passed},
+		{"later handler", []string{"read0 fail", "finish1"}, passed},
+		{"committer of a later request", []string{"read0 fail", "committer", "hand1"}, passed},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			giveUp := func(ctx context.Context, c *extension.Client, offset int64) string {
+				cursor := extension.Cursor{Topic: "t", Offset: offset}
+				committed := c.Commit(ctx, "c", "t", extension.Position{Offset: offset})
+				committedCursor := c.CommitCursors(ctx, "c", cursor)
+				_, trimmedCursor := c.TrimCursor(ctx, cursor)
+				_, trimmed := c.Trim(ctx, "t", 0, offset)
+				return fmt.Sprintln(codeOf(committed), codeOf(committedCursor), codeOf(trimmedCursor), codeOf(trimmed))
+			}
+			var positions chan int64
+			outcomes := make(chan string)
+			f, conn := serveLines(t, func(ctx context.Context, c *extension.Client, line string, out *bufio.Writer) {
+				response := "done\n"
+				for action := range strings.FieldsSeq(line) {
+					offset := int64(action[len(action)-1] - '0')
+					selection := extension.Selection{Cursors: []extension.Cursor{{Topic: "t", Offset: offset}}}
+					switch strings.TrimRight(action, "012") {
+					case "committer":
+						handed := make(chan int64)
+						positions = handed
+						c.Go(func(ctx context.Context) {
+							select {
+							case offset := <-handed:
+								outcomes <- giveUp(ctx, c, offset)
+							case <-ctx.Done():
+							}
+						})
+					case "read":
+						check(c.Read(ctx, extension.ReadRequest{Topic: "t", Offset: offset, RecordsMax: 1}, func(extension.Page) error { return nil }))
+					case "subscribe":
+						takeFirst(c.Subscribe(ctx, "t", 0, offset))
+					case "records":
+						takeFirst(must(c.Follow(ctx, selection)).Records(ctx))
+					case "pages":
+						takeFirst(must(c.Follow(ctx, selection)).Pages(ctx))
+					case "fail":
+						failAppend(c)
+					case "flush":
+						check(out.Flush())
+					case "write":
+						c.AppendThen("other", 0, nil, extension.Record{Value: []byte("another output")})
+					case "retry":
+						must(c.Append(ctx, "t", 0, extension.Record{Value: []byte("output")}))
+					case "hand":
+						positions <- offset
+						response = <-outcomes
+					case "finish":
+						response = giveUp(ctx, c, offset)
+					}
+				}
+				fmt.Fprint(out, response)
+			})
+			must(f.log.Append(f.ctx, "t", 0, extension.Record{}, extension.Record{}))
+			responses := bufio.NewReader(conn)
+			var got string
+			for _, request := range append([]string{"committer"}, c.requests...) {
+				must(fmt.Fprintln(conn, request))
+				got = must(responses.ReadString('\n'))
+			}
+			if got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func takeFirst[T any](items iter.Seq2[T, error]) {
+	for _, err := range items {
+		check(err)
+		return
+	}
 }

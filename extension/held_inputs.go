@@ -1,0 +1,164 @@
+package extension
+
+// A request that reads records and calls AppendThen has probably made the one from the other. It may then pass its
+// position to a goroutine that commits in the background, which knows nothing of the append. If the append fails, the
+// connection therefore holds the offsets that the request has read: such a goroutine cannot commit or trim past them.
+//
+// A hold does not expire, because every later position covers its records too. It ends when the same records have been
+// stored, or as far as a later request has read the offsets again and its append has succeeded.
+// A failed append of a request that has read nothing holds nothing, so it ends no subscription.
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+)
+
+type partitionKey struct {
+	topic     string
+	partition int32
+}
+
+// offsetRange is the offsets from first up to end, which it excludes.
+type offsetRange struct{ first, end int64 }
+
+func (r offsetRange) union(other offsetRange) offsetRange {
+	return offsetRange{min(r.first, other.first), max(r.end, other.end)}
+}
+
+// requestReads is what the handler has read in one request. failedAppends.mu guards ranges.
+type requestReads struct {
+	request uint64
+	ranges  map[partitionKey]offsetRange
+}
+
+// heldInput is what the request of a failed append has read from one partition.
+type heldInput struct {
+	partitionKey
+	offsetRange
+	request uint64
+	write   uint64 // the append's fingerprint, or 0 if the hold stands for several appends
+	at      time.Time
+	err     error
+}
+
+type heldInputs []heldInput
+
+// add holds the input of a failed write. Beyond failedWritesMax, it adds to an earlier hold of the partition.
+func (h *heldInputs) add(w *Write, key uint64, at time.Time) {
+	if w.reads == nil {
+		return
+	}
+	for partition, offsets := range w.reads.ranges {
+		hold := heldInput{partition, offsets, w.reads.request, key, at, w.Err}
+		earlier := -1
+		if len(*h) >= failedWritesMax {
+			earlier = slices.IndexFunc(*h, func(other heldInput) bool { return other.partitionKey == partition })
+		}
+		if earlier < 0 {
+			*h = append(*h, hold)
+			continue
+		}
+		hold.offsetRange, hold.write = offsets.union((*h)[earlier].offsetRange), 0
+		(*h)[earlier] = hold
+	}
+}
+
+// release follows a successful write with that fingerprint. reads is nil unless its request has read records.
+func (h *heldInputs) release(key uint64, reads *requestReads) {
+	for i := range *h {
+		hold := &(*h)[i]
+		if reads == nil || reads.request <= hold.request {
+			continue
+		}
+		if again, read := reads.ranges[hold.partitionKey]; read && again.first <= hold.first {
+			hold.first = max(hold.first, again.end)
+		}
+	}
+	// Two requests may have failed to store equal records, and one success makes up for only one of them.
+	var repeated uint64
+	if i := slices.IndexFunc(*h, func(hold heldInput) bool { return hold.write == key }); i >= 0 {
+		repeated = (*h)[i].request
+	}
+	*h = slices.DeleteFunc(*h, func(hold heldInput) bool {
+		return hold.first >= hold.end || hold.write == key && hold.request == repeated
+	})
+}
+
+// blocking returns the error of an append that failed after informed and whose input lies before a cursor, or nil.
+func (h heldInputs) blocking(cursors []Cursor, informed time.Time) error {
+	for _, hold := range h {
+		passes := func(c Cursor) bool {
+			return hold.partitionKey == partitionKey{c.Topic, c.Partition} && (c.Offset > hold.first || c.Offset == Latest)
+		}
+		if hold.at.After(informed) && slices.ContainsFunc(cursors, passes) {
+			return hold.err
+		}
+	}
+	return nil
+}
+
+// handlerReads reports whether a read with ctx is the handler's. Most other goroutines are spared the slow check.
+func (p *pipeline) handlerReads(ctx context.Context) bool {
+	return originOf(ctx) == nil && p.inHandler()
+}
+
+// currentReads returns what the running request has read, or nil. REQUIRES: called by the handler.
+func (p *pipeline) currentReads() *requestReads {
+	if p.reads != nil && p.reads.request != p.request() {
+		p.reads = nil
+	}
+	return p.reads
+}
+
+// noteRead adds to the reads of the running request. REQUIRES: called by the handler.
+func (p *pipeline) noteRead(partition partitionKey, offsets offsetRange) {
+	if p.currentReads() == nil {
+		p.reads = &requestReads{request: p.request(), ranges: map[partitionKey]offsetRange{}}
+	}
+	p.failures.mu.Lock()
+	defer p.failures.mu.Unlock()
+	if earlier, read := p.reads.ranges[partition]; read {
+		offsets = offsets.union(earlier)
+	}
+	p.reads.ranges[partition] = offsets
+}
+
+func (p *pipeline) notePage(page Page) {
+	if n := len(page.Records); n > 0 {
+		p.noteRead(partitionKey{page.Topic, page.Partition}, offsetRange{page.Records[0].Offset, page.Records[n-1].Offset + 1})
+	}
+}
+
+// noting returns items. If the handler iterates over them, it calls note for each.
+func noting[T any](ctx context.Context, p *pipeline, items iter.Seq2[T, error], note func(T)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		if !p.handlerReads(ctx) {
+			items(yield)
+			return
+		}
+		items(func(item T, err error) bool {
+			if err == nil {
+				note(item)
+			}
+			return yield(item, err)
+		})
+	}
+}
+
+// notedSubscription is the Subscription of a Client.
+type notedSubscription struct {
+	Subscription
+	pipeline *pipeline
+}
+
+func (s notedSubscription) Pages(ctx context.Context) iter.Seq2[Page, error] {
+	return noting(ctx, s.pipeline, s.Subscription.Pages(ctx), s.pipeline.notePage)
+}
+
+func (s notedSubscription) Records(ctx context.Context) iter.Seq2[Delivery, error] {
+	return noting(ctx, s.pipeline, s.Subscription.Records(ctx), func(d Delivery) {
+		s.pipeline.noteRead(partitionKey{d.Topic, d.Partition}, offsetRange{d.Offset, d.Offset + 1})
+	})
+}
