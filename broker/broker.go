@@ -149,6 +149,8 @@ type Broker struct {
 	tiers             *tiering.Service
 	stalls            *stalls.Monitor
 	clients           clientmetrics.Registry
+	// offlineLogsTurn is held by listOfflineLogs, so that an older list cannot replace a newer one.
+	offlineLogsTurn chan struct{}
 
 	closing context.Context
 	close   context.CancelCauseFunc
@@ -189,6 +191,7 @@ func New(o Options) *Broker {
 	b.initNode()
 	b.fetchBytesMax = int(min(node.ConfigInteger(o.Defaults, "fetch.max.bytes"), math.MaxInt32))
 	b.producers.turn = make(chan struct{}, 1)
+	b.offlineLogsTurn = make(chan struct{}, 1)
 	b.followerReads = o.Cluster != nil && node.ConfigText(o.Defaults, "replica.selector.class") != "none"
 	b.recompressors.init(o.codecWorkers())
 	b.reconciler.init(b)

@@ -44,6 +44,8 @@ type clusterRig struct {
 	lastElection atomic.Pointer[meta.Command] // proposed, but perhaps not committed
 	// recordingGaps, if set, handles the next proposal of RecordGaps.
 	recordingGaps atomic.Pointer[func(meta.Command) (meta.Result, error)]
+	// nextOfflineReport, if set, holds back the next proposal of ReportOfflineLogs.
+	nextOfflineReport atomic.Pointer[valve]
 	// responding, if set, replaces the responses to peer calls.
 	responding atomic.Pointer[func(method string, response []byte) ([]byte, error)]
 	// dropsMarkers acknowledges markers from other brokers without writing them.
@@ -143,9 +145,18 @@ func simulatedEngine(t *testing.T) *engine.Engine { return simulatedEngineIn(t, 
 // simulatedEngineIn gives salvage a real directory. The logs stay in memory.
 func simulatedEngineIn(t *testing.T, directory string) *engine.Engine {
 	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
+	var opened *crash.Disk
+	open := func() (disk.Disk, error) {
+		if opened == nil {
+			opened = crash.New(crash.Options{Blocking: true, InOrder: true})
+		} else {
+			opened = opened.Crash(0) // a reopened disk has what was durable
+		}
+		return opened, nil
+	}
 	began := time.Now().Add(-time.Second)
 	store, err := engine.New(engine.Options{
-		OpenDisk: func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil },
+		OpenDisk: open,
 		Tail:     tail, Cold: cold, JournalBytes: engine.JournalBytesMin, Directory: directory,
 		// The default clock counts from the real start of the process, so it is negative in simulated time.
 		Monotonic: func() time.Duration { return time.Since(began) },
@@ -255,6 +266,12 @@ func (c *clusterRig) Propose(ctx context.Context, command meta.Command) (meta.Re
 	case meta.ChangeQueueStarts:
 		if err := c.queueStarts.wait(ctx); err != nil {
 			return nil, err
+		}
+	case meta.ReportOfflineLogs:
+		if held := c.nextOfflineReport.Swap(nil); held != nil {
+			if err := held.wait(ctx); err != nil {
+				return nil, err
+			}
 		}
 	case meta.RecordGaps:
 		if handle := c.recordingGaps.Swap(nil); handle != nil {

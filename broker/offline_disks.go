@@ -18,7 +18,7 @@ const offlineDisksInterval = time.Second
 // reportOfflineDisks records in the metadata which replicas are on offline disks, or have withdrawn because they cannot
 // store. Others then lead, and every broker can tell clients.
 func (b *Broker) reportOfflineDisks() {
-	if _, registered := b.Image().Broker(b.options.NodeID); !registered || len(b.node.Disks()) == 1 && b.options.Cluster == nil {
+	if !b.reportsOfflineLogs() {
 		return
 	}
 	for ticks, open := time.Tick(offlineDisksInterval), true; open; open = node.Receive(b.closing, ticks) {
@@ -26,9 +26,24 @@ func (b *Broker) reportOfflineDisks() {
 	}
 }
 
+// reportsOfflineLogs is false if the broker is not registered, or is standalone with one disk.
+func (b *Broker) reportsOfflineLogs() bool {
+	_, registered := b.Image().Broker(b.options.NodeID)
+	return registered && (len(b.node.Disks()) > 1 || b.options.Cluster != nil)
+}
+
 // listOfflineLogs brings the metadata up to date, with further logs, and returns the index from which it is. Those
 // logs then stay listed until they can store again.
 func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (index uint64, err error) {
+	if !b.reportsOfflineLogs() {
+		return b.Image().Index, nil
+	}
+	select {
+	case b.offlineLogsTurn <- struct{}{}:
+		defer func() { <-b.offlineLogsTurn }()
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
 	image := b.Image() // read first: replication has then seen every log that it lists
 	self, _ := image.Broker(b.options.NodeID)
 	logs := slices.Concat(b.logsOnOfflineDisks(), b.withdrawnLogs(), further)
