@@ -62,8 +62,11 @@ type Log interface {
 	Commit(ctx context.Context, group, topic string, positions ...Position) error
 	// CommitCursors is Commit for offsets with their Lineage, such as Page.Cursor. They must have the same topic.
 	CommitCursors(ctx context.Context, group string, cursors ...Cursor) error
-	// Committed returns a group's offsets for those partitions of a topic that have one.
+	// Committed returns a group's offsets for those partitions of a topic that have one. If the records before such
+	// an offset have been replaced since the commit, the session's next read from it fails; see [Lineage].
 	Committed(ctx context.Context, group, topic string) ([]Position, error)
+	// CommittedCursors is Committed with the Lineage of each offset, so that a read on any session can check it.
+	CommittedCursors(ctx context.Context, group, topic string) ([]Cursor, error)
 }
 
 // NoWait as ReadRequest.Wait returns what is readable now, even at an open transaction. So does any negative wait.

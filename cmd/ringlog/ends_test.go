@@ -454,7 +454,7 @@ func TestEveryReaderIsInTheTables(t *testing.T) {
 		"queue redrive --from": "brokers write dead letters without transactions",
 		"/tail":                "it has no end", "Subscribe": "it has no end", "Await": "it reports a timeout, not an end",
 		"OffsetAt": "it returns a start", "Trim": "its Latest must not delete an open transaction",
-		"CommitCursors": "it is Commit with cursors", "TrimCursor": "Trim calls it",
+		"CommitCursors": "it is Commit with cursors", "CommittedCursors": "it returns starts", "TrimCursor": "Trim calls it",
 	}
 	require := func(entry string) {
 		if exempt[entry] == "" && !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, entry+":") }) {

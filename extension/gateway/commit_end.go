@@ -22,16 +22,19 @@ const (
 )
 
 // checkEnds fails if a claim is known to be past the end of its partition, or to follow a record that was truncated.
+// It replaces the epoch of a claim with the one that the leader reports, which is then stored with the offset.
 func (g *Gateway) checkEnds(ctx context.Context, topic *broker.Topic, claims []claim) error {
 	ctx, cancel := context.WithTimeout(ctx, endLookupTimeout)
 	defer cancel()
 	var lookups sync.WaitGroup
 	slots, rejections := make(chan struct{}, endLookupsAtOnce), make([]error, len(claims))
 	for i, p := range claims {
-		// Only a later leader can have truncated a record, and a partition without one has nobody to ask.
+		// Only a later leader can have truncated a record, and a partition without one has nobody to ask. An epoch from
+		// the history is that of the end of a page, so it can be too high for an offset within the page.
 		state := &topic.Partitions[p.Partition]
-		mayDiverge := p.Lineage.Epoch > 0 && p.Lineage.Epoch-1 != state.LeaderEpoch && state.Leader != meta.NoLeader
-		if local, _ := topic.LocalFrontiers(p.Partition); p.Offset <= local.HighWatermark && !mayDiverge {
+		epochIsCurrent := p.source == nil && p.Lineage.Epoch-1 == state.LeaderEpoch
+		askEpoch := p.Offset > 0 && !epochIsCurrent && state.Leader != meta.NoLeader
+		if local, _ := topic.LocalFrontiers(p.Partition); p.Offset <= local.HighWatermark && !askEpoch {
 			continue
 		}
 		slots <- struct{}{}
@@ -42,6 +45,8 @@ func (g *Gateway) checkEnds(ctx context.Context, topic *broker.Topic, claims []c
 				rejections[i] = err
 			} else if err == nil && result.HighWatermark != nil && p.Offset > result.logEnd() {
 				rejections[i] = fail(extension.ErrOutOfRange, "cannot commit offset %d of partition %d, because the log ends at %d; nothing was committed", p.Offset, p.Partition, result.logEnd())
+			} else if err == nil {
+				claims[i].Lineage.Epoch = cmp.Or(result.Epoch, p.Lineage.Epoch)
 			}
 		})
 	}

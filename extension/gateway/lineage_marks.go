@@ -3,6 +3,9 @@ package gateway
 // Many readers pass on only the offset of a page, and not its lineage. A session therefore marks the last offset that
 // it has returned for each partition, and supplies the lineage when a request without one comes back with that offset.
 // The mark goes once it has caused an error, since the caller may insist on the offset.
+//
+// Committed returns offsets without a lineage too, so it marks them with the epoch that was stored. These marks are kept
+// for each group, so that a request for one group's offsets takes no protection away from another reader.
 
 import (
 	"errors"
@@ -16,6 +19,9 @@ import (
 // marksMax bounds the partitions that have a mark.
 const marksMax = 1 << 14
 
+// committedMarksMax bounds the groups that have a mark in one partition.
+const committedMarksMax = 16
+
 type markKey struct {
 	topic     string
 	partition int32
@@ -27,10 +33,18 @@ type mark struct {
 	setBy   *session
 }
 
+// committedMark is an offset that Committed has returned.
+type committedMark struct {
+	mark
+	group uint64
+}
+
 // marks is safe for concurrent use. The zero value is empty.
 type marks struct {
 	mu   sync.Mutex
 	last map[markKey]mark
+	// committed has the marks of each partition, oldest first.
+	committed map[markKey][]committedMark
 	// histories is explained in read_history.go.
 	histories map[markKey]history
 }
@@ -57,6 +71,48 @@ func (s *session) mark(c extension.Cursor) {
 	}
 	makeRoom(m.last, key)
 	m.last[key] = mark{c.Offset, c.Lineage, s}
+	// The reader has got here through other records, so it must not be taken for one that resumes from the commit.
+	m.dropCommittedLocked(key, func(old committedMark) bool { return old.offset == c.Offset && old.lineage != c.Lineage })
+}
+
+// markCommitted replaces the marks of a group in a topic.
+func (s *session) markCommitted(groupID, topic string, cursors []extension.Cursor) {
+	m, group := s.marks(), groupKey(groupID)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.committed == nil {
+		m.committed = map[markKey][]committedMark{}
+	}
+	for _, c := range cursors {
+		key := markKey{topic, c.Partition}
+		m.dropCommittedLocked(key, func(old committedMark) bool { return old.group == group })
+		if c.Lineage.Epoch == 0 {
+			continue
+		}
+		makeRoom(m.committed, key)
+		others := m.committed[key]
+		if len(others) == committedMarksMax {
+			others = slices.Delete(others, 0, 1)
+		}
+		m.committed[key] = append(others, committedMark{mark{c.Offset, c.Lineage, s}, group})
+	}
+}
+
+func (m *marks) dropCommittedLocked(key markKey, drop func(committedMark) bool) {
+	if kept := slices.DeleteFunc(m.committed[key], drop); len(kept) > 0 {
+		m.committed[key] = kept
+	} else {
+		delete(m.committed, key)
+	}
+}
+
+// precedes reports whether a mark is a better guess for a bare offset than the lineage that has been found so far. The
+// lower epoch wins, because a needless error only repeats records, whereas a missing one loses them.
+func (c committedMark) precedes(offset int64, found extension.Lineage) bool {
+	if c.offset != offset {
+		return false
+	}
+	return found == extension.Lineage{} || found.TopicID == c.lineage.TopicID && (found.Epoch == 0 || c.lineage.Epoch < found.Epoch)
 }
 
 // makeRoom ensures that setting key leaves at most marksMax entries.
@@ -76,8 +132,17 @@ func (s *session) withLineage(cursors ...extension.Cursor) []extension.Cursor {
 	defer m.mu.Unlock()
 	cursors = slices.Clone(cursors)
 	for i, c := range cursors {
-		if last, exists := m.last[markKey{c.Topic, c.Partition}]; exists && last.offset == c.Offset && c.Lineage == (extension.Lineage{}) {
+		if c.Lineage != (extension.Lineage{}) {
+			continue
+		}
+		key := markKey{c.Topic, c.Partition}
+		if last, exists := m.last[key]; exists && last.offset == c.Offset {
 			cursors[i].Lineage = last.lineage
+		}
+		for _, committed := range m.committed[key] {
+			if committed.precedes(c.Offset, cursors[i].Lineage) {
+				cursors[i].Lineage = committed.lineage
+			}
 		}
 	}
 	return cursors
@@ -94,8 +159,15 @@ func (s *session) unmarkReported(err error, cursors ...extension.Cursor) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range cursors {
-		if last := m.last[key]; key == (markKey{c.Topic, c.Partition}) && last.offset == c.Offset && last.lineage == c.Lineage {
+		if key != (markKey{c.Topic, c.Partition}) {
+			continue
+		}
+		if last := m.last[key]; last.offset == c.Offset && last.lineage == c.Lineage {
 			delete(m.last, key)
+		}
+		// Only one mark goes, because each group that has committed the offset has a reader to tell.
+		if i := slices.IndexFunc(m.committed[key], func(old committedMark) bool { return old.offset == c.Offset && old.lineage == c.Lineage }); i >= 0 {
+			m.committed[key] = slices.Delete(m.committed[key], i, i+1)
 		}
 	}
 	for _, read := range m.histories[key] {
@@ -113,6 +185,11 @@ func (s *session) unmarkTopic(topic string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.last, func(key markKey, last mark) bool { return key.topic == topic && last.setBy == s })
+	for key := range m.committed {
+		if key.topic == topic {
+			m.dropCommittedLocked(key, func(old committedMark) bool { return old.setBy == s })
+		}
+	}
 	for key, spans := range m.histories {
 		if key.topic == topic {
 			m.histories[key] = slices.DeleteFunc(spans, func(read *span) bool { return read.soleReader == s })

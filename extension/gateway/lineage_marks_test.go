@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"errors"
+	"strconv"
 	"testing"
 	"time"
 
@@ -93,9 +94,43 @@ func TestMarksAllowReadsThatSkipNothingUnknowingly(t *testing.T) {
 func TestMarksAreBounded(t *testing.T) {
 	s := &session{g: &Gateway{}}
 	for partition := range int32(marksMax + 10) {
-		s.mark(extension.Cursor{Topic: "t", Partition: partition, Offset: 1})
+		c := extension.Cursor{Topic: "t", Partition: partition, Offset: 1, Lineage: extension.Lineage{Epoch: 1}}
+		s.mark(c)
+		s.markCommitted("g", "t", []extension.Cursor{c})
+	}
+	for group := range committedMarksMax + 10 {
+		s.markCommitted(strconv.Itoa(group), "t", []extension.Cursor{{Offset: 1, Lineage: extension.Lineage{Epoch: 1}}})
+	}
+	if committed := s.marks().committed; len(committed) != marksMax || len(committed[markKey{"t", 0}]) != committedMarksMax {
+		t.Errorf("%d partitions have committed marks, and one has %d", len(committed), len(committed[markKey{"t", 0}]))
 	}
 	if count := len(s.marks().last); count != marksMax {
 		t.Errorf("there are %d marks", count)
 	}
+}
+
+func TestCommittedOffsetOfARecreatedTopic(t *testing.T) {
+	withHub(t, func(h *hubTest) {
+		_, client := h.connect()
+		commitAndFetch := func() {
+			mustSucceed(t, client.Commit(h.ctx, "g", "t", extension.Position{Offset: 1}))
+			_, err := client.Committed(h.ctx, "g", "t")
+			mustSucceed(t, err)
+		}
+		h.put("t", 0, "old")
+		commitAndFetch()
+		h.recreate("t", "a", "b")
+		if _, err := h.readNext(client, 1); !errors.Is(err, extension.ErrOutOfRange) {
+			t.Errorf("the read skips a record: %v", err)
+		}
+
+		commitAndFetch()
+		h.recreate("t", "a", "b")
+		commitAndFetch() // the mark of the earlier topic does not block the group
+
+		mustSucceed(t, client.DeleteTopic(h.ctx, "t")) // the reader knows
+		h.put("t", 0, "a", "b")
+		_, err := h.readNext(client, 1)
+		mustSucceed(t, err)
+	})
 }

@@ -19,6 +19,8 @@ type groupOffsets struct {
 	Group     string
 	Topic     topicID
 	Positions []extension.Position
+	// Epochs has the extension.Lineage.Epoch of the positions, by partition. Releases up to 0.9.0 ignore and omit it.
+	Epochs map[int32]int32 `json:",omitempty"`
 	// Metadata and CommitMillis are by partition. A response has them only if the request has WithMetadata.
 	Metadata     map[int32]string `json:",omitempty"`
 	CommitMillis map[int32]int64  `json:",omitempty"`
@@ -64,7 +66,11 @@ func (s *session) commit(ctx context.Context, groupID, name string, cursors []ex
 			if err := s.g.checkEnds(ctx, topic, claims); err != nil {
 				return err
 			}
-			_, err := s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{Group: groupID, Topic: topic.ID, Positions: positions})
+			epochs := map[int32]int32{}
+			for _, c := range claims {
+				epochs[c.Partition] = c.Lineage.Epoch
+			}
+			_, err := s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{Group: groupID, Topic: topic.ID, Positions: positions, Epochs: epochs})
 			return err
 		})
 		if err != nil && errors.Is(translate(err), extension.ErrConflict) {
@@ -76,19 +82,36 @@ func (s *session) commit(ctx context.Context, groupID, name string, cursors []ex
 
 // Committed implements extension.Log.
 func (s *session) Committed(ctx context.Context, groupID, name string) (positions []extension.Position, err error) {
+	cursors, err := s.CommittedCursors(ctx, groupID, name)
+	if err != nil {
+		return nil, err
+	}
+	s.markCommitted(groupID, name, cursors)
+	for _, c := range cursors {
+		positions = append(positions, extension.Position{Partition: c.Partition, Offset: c.Offset})
+	}
+	return positions, nil
+}
+
+// CommittedCursors implements extension.Log.
+func (s *session) CommittedCursors(ctx context.Context, groupID, name string) (cursors []extension.Cursor, err error) {
 	err = s.do(ctx, apistats.OffsetFetch, operationTimeout, func(ctx context.Context) error {
 		topic, err := s.groupTopic(meta.OpDescribe, groupID, name)
 		if err != nil {
 			return err
 		}
 		committed, err := s.g.atCoordinator(ctx, topic, s.g.calls.committed, groupOffsets{Group: groupID, Topic: topic.ID})
-		if err == nil {
-			s.noteStart(topic, groupID)
+		if err != nil {
+			return err
 		}
-		positions = committed.Positions
-		return err
+		s.noteStart(topic, groupID)
+		for _, p := range committed.Positions {
+			lineage := extension.Lineage{TopicID: topic.ID.String(), Epoch: committed.Epochs[p.Partition]}
+			cursors = append(cursors, extension.Cursor{Topic: name, Partition: p.Partition, Offset: p.Offset, Lineage: lineage})
+		}
+		return nil
 	})
-	return positions, err
+	return cursors, err
 }
 
 // groupTopic requires op on both the group and the topic.
@@ -125,7 +148,11 @@ func (g *Gateway) serveCommit(ctx context.Context, request message[groupOffsets]
 	}
 	offsets := group.OffsetCommitTopic{Topic: topic.Name, ID: topic.ID}
 	for _, p := range request.Body.Positions {
-		offsets.Partitions = append(offsets.Partitions, group.OffsetCommitPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1, Metadata: request.Body.Metadata[p.Partition]})
+		leaderEpoch := int32(-1)
+		if epoch := request.Body.Epochs[p.Partition]; epoch > 0 && p.Offset > 0 { // no record precedes offset 0
+			leaderEpoch = epoch - 1
+		}
+		offsets.Partitions = append(offsets.Partitions, group.OffsetCommitPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: leaderEpoch, Metadata: request.Body.Metadata[p.Partition]})
 	}
 	return response, g.commit(ctx, image, request.Body.Group, offsets)
 }
@@ -165,10 +192,16 @@ func (g *Gateway) serveCommitted(ctx context.Context, request message[groupOffse
 	if result.Err != nil {
 		return response, result.Err
 	}
+	response.Body.Epochs = map[int32]int32{}
 	response.Body.Metadata, response.Body.CommitMillis = map[int32]string{}, map[int32]int64{}
 	for _, p := range result.Topics[0].Partitions {
 		if err = cmp.Or(err, p.Err); p.Err == nil && p.Offset >= 0 {
 			response.Body.Positions = append(response.Body.Positions, extension.Position{Partition: p.Partition, Offset: p.Offset})
+			// A Kafka client can commit any epoch. One that the partition has not reached was copied from another
+			// cluster or topic, and says nothing about this log.
+			if p.Offset > 0 && p.LeaderEpoch >= 0 && p.LeaderEpoch <= topic.Partitions[p.Partition].LeaderEpoch {
+				response.Body.Epochs[p.Partition] = p.LeaderEpoch + 1
+			}
 			if request.Body.WithMetadata {
 				response.Body.Metadata[p.Partition], response.Body.CommitMillis[p.Partition] = p.Metadata, p.CommitMillis
 			}

@@ -29,6 +29,8 @@ type offsetResult struct {
 	// Blocker is set if a transaction is open. Releases up to 0.9.0 omit it and HighWatermark.
 	HighWatermark *int64          `json:",omitempty"`
 	Blocker       *logend.Blocker `json:",omitempty"`
+	// Epoch is the extension.Lineage.Epoch of the request's Offset in the leader's log. Releases up to 0.9.0 omit it.
+	Epoch int32 `json:",omitempty"`
 }
 
 // logEnd is the end of the partition as package logend defines it.
@@ -150,6 +152,8 @@ func (g *Gateway) serveList(ctx context.Context, request message[offsetRequest])
 		found = end
 	}
 	response.Body = offsetResult{Offset: found.Offset, End: max(end.Offset, found.Offset), HighWatermark: &watermark.Offset}
+	local, _ := topic.LocalFrontiers(q.Partition) // the log forgets the epochs of records that are only in remote storage
+	response.Body.Epoch = g.epochBefore(ctx, &broker.FetchPart{Topic: topic, Partition: q.Partition, Offset: q.Offset, Start: local.Start})
 	if end.Offset < watermark.Offset {
 		response.Body.Blocker = new(g.Broker.Blocker(topic, q.Partition, end.Offset))
 	}

@@ -207,7 +207,7 @@ func (s *session) noteStart(topic *broker.Topic, groupID string) {
 	}
 }
 
-// claim is an offset to commit or trim to, with the lineage that the caller or the history has supplied.
+// claim is an offset to commit or trim to, with the lineage that the caller, the history or a mark has supplied.
 type claim struct {
 	extension.Cursor
 	source *span // nil unless the lineage is from the history
@@ -223,8 +223,15 @@ func (s *session) claims(topicID, group string, cursors []extension.Cursor) []cl
 		if c.Lineage != (extension.Lineage{}) {
 			continue
 		}
-		if source := m.histories[markKey{c.Topic, c.Partition}].source(topicID, groupKey(group), c.Offset); source != nil {
+		key := markKey{c.Topic, c.Partition}
+		if source := m.histories[key].source(topicID, groupKey(group), c.Offset); source != nil {
 			claims[i].Lineage, claims[i].source = source.lineage, source
+		}
+		// A group that repeats its committed offset must not give it the epoch of the records that replaced its own.
+		for _, committed := range m.committed[key] {
+			if committed.group == groupKey(group) && committed.lineage.TopicID == topicID && committed.precedes(c.Offset, claims[i].Lineage) {
+				claims[i].Lineage, claims[i].source = committed.lineage, nil
+			}
 		}
 	}
 	return claims
@@ -236,7 +243,11 @@ func (s *session) noteAccepted(topicID, group string, claims []claim) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range claims {
-		m.histories[markKey{c.Topic, c.Partition}].accept(topicID, groupKey(group), c)
+		key := markKey{c.Topic, c.Partition}
+		m.histories[key].accept(topicID, groupKey(group), c)
+		m.dropCommittedLocked(key, func(old committedMark) bool {
+			return old.group == groupKey(group) && (old.offset != c.Offset || old.lineage.Epoch != c.Lineage.Epoch)
+		})
 	}
 }
 

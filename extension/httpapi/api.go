@@ -55,7 +55,7 @@ var routes = []route{
 	{"GET", partitionPath + "/records", []string{"offset", "cursor", "isolation", "encoding", "max_wait_ms", "max_bytes", "max_records"}, (*exchange).consume},
 	{"GET", partitionPath + "/records/{offset}", []string{"isolation"}, (*exchange).rawValue},
 	{"GET", partitionPath + "/tail", []string{"offset", "cursor", "isolation", "encoding"}, (*exchange).tail},
-	{"GET", "/v1/groups/{group}/topics/{topic}/offsets", nil, (*exchange).committed},
+	{"GET", "/v1/groups/{group}/topics/{topic}/offsets", []string{"format"}, (*exchange).committed},
 	{"POST", "/v1/groups/{group}/topics/{topic}/offsets", nil, (*exchange).commit},
 	{"POST", queuePath + "/fetch", []string{"encoding", "max_wait_ms", "max_records", "start"}, (*exchange).fetchJobs},
 	{"POST", queuePath + "/renew", nil, (*exchange).renewJobs},

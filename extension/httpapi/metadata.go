@@ -137,11 +137,30 @@ func (x *exchange) createTopic() error {
 }
 
 func (x *exchange) committed() error {
-	positions, err := x.session.Committed(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"))
+	format := x.query.Get("format")
+	if x.query.Has("format") && format != "offset" && format != "cursor" {
+		return invalid("format: %.64q is neither offset nor cursor", format)
+	}
+	cursors, err := x.session.CommittedCursors(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"))
 	if err != nil {
 		return err
 	}
-	return respond(x, http.StatusOK, offsetsBody{positionsOf(positions)})
+	// An entry has only one of the two forms, so that the response is a valid body for a commit.
+	type entry struct {
+		Partition int32  `json:"partition"`
+		Offset    *int64 `json:"offset,omitempty"`
+		Cursor    string `json:"cursor,omitempty"`
+	}
+	entries := make([]entry, len(cursors))
+	for i, c := range cursors {
+		entries[i].Partition = c.Partition
+		if format == "cursor" {
+			entries[i].Cursor = formatCursor(c)
+		} else {
+			entries[i].Offset = &c.Offset
+		}
+	}
+	return respond(x, http.StatusOK, map[string][]entry{"offsets": entries})
 }
 
 func (x *exchange) commit() error {

@@ -112,9 +112,12 @@ paths:
     get:
       operationId: getOffsets
       summary: Fetch a group's committed offsets
-      parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
+      parameters:
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/topic"
+        - {name: format, in: query, description: "With cursor, each entry has a cursor in place of its offset. A read from that cursor gets status 416 if the log was truncated below it after the commit.", schema: {type: string, enum: [offset, cursor], default: offset}}
       responses:
-        "200": {description: The partitions that have an offset, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
+        "200": {description: The partitions that have an offset, content: {application/json: {schema: {$ref: "#/components/schemas/Commit"}}}}
         default: {$ref: "#/components/responses/Error"}
     post:
       operationId: commitOffsets
@@ -300,7 +303,7 @@ components:
             properties:
               partition: {type: integer}
               offset: {type: integer, format: int64}
-              cursor: {type: string, description: The next_cursor of a response or the id of an event}
+              cursor: {type: string, description: "The next_cursor of a response, the id of an event, or a committed cursor"}
     Offsets:
       type: object
       required: [offsets]
