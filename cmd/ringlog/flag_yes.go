@@ -14,7 +14,7 @@ var unpromptedCommands = []string{
 	"disk accept", "disk drain", "disk identify", "disk move", "disk repair", "disk replace",
 	"group reset",
 	"mirror delete", "mirror failover", "mirror promote", "mirror resync",
-	"queue redrive", "queue reset", "quota delete", "salvage drop", "salvage replay",
+	"queue reset", "quota delete", "salvage drop", "salvage replay",
 	"tier release", "tier take", "token expire", "txn abort", "user create",
 }
 

@@ -35,6 +35,9 @@ If the queue has a dead-letter topic, its new letters are read too, to find the
 jobs whose records have expired. With --from, the command re-drives the jobs of
 the letters from there on instead, even those that are no longer dead.
 
+--to asks before it republishes jobs that may have succeeded since they died,
+which the queue cannot tell once their topic or the queue has been deleted.
+
 ` + positionHelp,
 		Example: `  ringlog queue redrive mailer
   ringlog queue redrive mailer --execute
@@ -50,6 +53,7 @@ the letters from there on instead, even those that are no longer dead.
 	flags.StringVar(&to, "to", "", "`topic` that receives the letter's copy if the source record has expired")
 	flags.BoolVar(&job.SkipExpired, "skip-expired", false, "skip letters whose source has expired and that are not republished")
 	flags.BoolVar(&job.Execute, "execute", false, "re-drive; without it nothing is changed")
+	flags.BoolVarP(&job.AllowUnconfirmed, "yes", "y", false, "do not ask before --to republishes jobs that may have succeeded")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		job.Group, job.Patience, job.Again = arguments[0], app.timeout, from != ""
 		if sources == nil {
@@ -69,7 +73,7 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 	if err != nil {
 		return err
 	}
-	client, err := app.connect(ctx, kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(queueadmin.RedriveFetchBytes))
+	client, err := app.connectForLetters(ctx)
 	if err != nil {
 		return err
 	}
@@ -82,12 +86,17 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 	needsLetters = needsLetters || q.Counts != nil && q.DeadUnlisted > 0
 	r.Republishes = to != ""
 	r.HoldExpired = q.ListsAllDeadJobs && (q.Counts == nil || q.DeadUnlisted == 0) && !r.Again && !r.EarlierTopic && to == ""
+	if r.Republishes && r.Execute && !r.Again && !r.AllowUnconfirmed {
+		if err := app.confirmRepublishing(ctx, r, q, start, to); err != nil {
+			return err
+		}
+	}
 	letters := func() error {
 		if r.DeadLetterTopic == "" {
 			return nil
 		}
 		endProgress := app.showRepublishing(r)
-		err := redriveLetters(ctx, client, r, start, to)
+		err := redriveLetters(ctx, client, r, q, start, to)
 		endProgress()
 		if q.ListsAllDeadJobs && !needsLetters && isUnreadable(err) && !errors.Is(err, redrive.ErrRejected) {
 			fmt.Fprintf(app.errorOutput, "warning: the dead letters were not read, so jobs whose records have expired are not counted: %s\n", escapeControls(err.Error()))
@@ -115,10 +124,58 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, selection r
 		return &failure{exitRefused, err, "repeat the command when that run has ended; one that was killed counts for about 10 seconds more"}
 	case errors.Is(err, redrive.ErrQueueFull):
 		return &failure{exitRefused, err, "start workers and repeat the command; it continues where it stopped"}
+	case errors.Is(err, redrive.ErrUnconfirmed):
+		return &failure{exitRefused, err, unconfirmedHint}
 	case errors.Is(err, redrive.ErrPosition):
 		return &failure{exitRefused, err, "say where to continue with --from"}
 	}
 	return err
+}
+
+func (app *application) connectForLetters(ctx context.Context) (*kgo.Client, error) {
+	return app.connect(ctx, kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(queueadmin.RedriveFetchBytes))
+}
+
+const unconfirmedHint = "to republish them all: --yes; to begin at a later letter: --from POSITION; to give them up: --skip-expired without --to"
+
+// confirmRepublishing makes a dry run, and asks if that finds copies whose jobs may have succeeded. Letters that cannot
+// be read stop the real run at the same place, and that one explains why.
+func (app *application) confirmRepublishing(ctx context.Context, r *redrive.Job, q *queueadmin.Queue, from seek.Position, to string) error {
+	client, err := app.connectForLetters(ctx) // a client serves only one run
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	dry := r.DryRun()
+	err = redriveLetters(ctx, client, dry, q, from, to)
+	if err != nil && !isUnreadable(err) && !errors.Is(err, redrive.ErrPosition) {
+		return err
+	}
+	if dry.Unconfirmed == 0 {
+		return nil
+	}
+	fmt.Fprintf(app.errorOutput, "warning: %s.", describeUnconfirmed(dry))
+	err = app.goOn(ctx, "nothing was changed")
+	if declined, ok := errors.AsType[*failure](err); ok && declined.code != exitInterrupted {
+		declined.hint = unconfirmedHint
+	}
+	r.AllowUnconfirmed = err == nil
+	return err
+}
+
+func describeUnconfirmed(r *redrive.Job) string {
+	return fmt.Sprintf("the queue no longer knows whether %d of the %d jobs to republish have succeeded since they died, "+
+		"as after a reset or a deletion of their topic or the queue; those that have will run again", r.Unconfirmed, r.Republished)
+}
+
+// unexplainedCopies returns how many more copies the letters of r have yielded than the queue has jobs to account for. A
+// queue that was reset or created again reports a job that it has forgotten as expired, so only its counts reveal that.
+func unexplainedCopies(r *redrive.Job, q *queueadmin.Queue) int64 {
+	if q.Counts == nil || !q.ListsAllDeadJobs {
+		return 0 // the counts are incomplete
+	}
+	stillListed := max(q.Dead-r.Redriven, 0) // such as those whose records were compacted away
+	return r.Republished - q.DeadRemoved - q.Lost - stillListed
 }
 
 // showRepublishing shows the progress of a run that produces copies, and returns the function that ends that.
@@ -221,9 +278,7 @@ type redriveReport struct {
 	// DeadRemoved is the queue's count of the dead jobs that retention has removed.
 	DeadRemoved int64 `json:"dead_removed"`
 	// Lost is the queue's count of the jobs that have left the log unfinished.
-	Lost int64 `json:"lost,omitempty"`
-	// Unconfirmed replaces that of the Job. It includes the copies beyond those that the two counts explain.
-	Unconfirmed  int64              `json:"unconfirmed,omitempty"`
+	Lost         int64              `json:"lost,omitempty"`
 	RedrivenJobs []redrive.JobRange `json:"redriven_jobs,omitempty"`
 	// Selected has the outcome of each --source.
 	Selected []redrive.Result `json:"selected,omitempty"`
@@ -234,7 +289,6 @@ func newRedriveReport(r *redrive.Job, q *queueadmin.Queue, selection redrive.Sel
 	if q.Counts != nil {
 		report.DeadRemoved, report.Lost = q.DeadRemoved, q.Lost
 	}
-	report.Unconfirmed = max(r.Unconfirmed, r.Republished-report.DeadRemoved-report.Lost)
 	if r.Execute {
 		report.RedrivenJobs = r.Ran()
 	}
@@ -267,7 +321,7 @@ func resolveRedrive(ctx context.Context, client *kgo.Client, r *redrive.Job, to 
 	return q, err
 }
 
-func redriveLetters(ctx context.Context, client *kgo.Client, r *redrive.Job, from seek.Position, to string) error {
+func redriveLetters(ctx context.Context, client *kgo.Client, r *redrive.Job, q *queueadmin.Queue, from seek.Position, to string) error {
 	spans, err := resolveSpans(ctx, kadm.NewClient(client), r.DeadLetterTopic, nil, from, seek.Position{Kind: seek.End}, readUncommitted)
 	if err != nil {
 		return err
@@ -276,7 +330,9 @@ func redriveLetters(ctx context.Context, client *kgo.Client, r *redrive.Job, fro
 	for partition, s := range spans {
 		r.Ranges[partition] = redrive.Range{From: s.next, Until: s.end}
 	}
-	return queueadmin.Redrive(ctx, client, r, to)
+	err = queueadmin.Redrive(ctx, client, r, to)
+	r.Unconfirmed = max(r.Unconfirmed, unexplainedCopies(r, q))
+	return err
 }
 
 func offsetRange(first, last int64) string {
@@ -334,8 +390,10 @@ func (app *application) printRedrive(r redriveReport, failed bool) {
 		fmt.Fprintf(app.errorOutput, "warning: %d letters could be matched only by offset; if the source or the dead-letter topic has lost its end since they were written, check their jobs\n", r.Unverified)
 	}
 	if r.Unconfirmed > 0 {
-		fmt.Fprintf(app.errorOutput, "warning: the queue no longer knows whether %d of the %d republished jobs have succeeded since they died, as after a deletion of their topic or a reset; those that have will run again\n",
-			r.Unconfirmed, r.Republished)
+		fmt.Fprintf(app.errorOutput, "warning: %s\n", describeUnconfirmed(r.Job))
+		if !r.Execute && !r.Again && !r.AllowUnconfirmed {
+			fmt.Fprintf(app.errorOutput, "--execute asks before it republishes them\n%s\n", unconfirmedHint)
+		}
 	}
 	if r.Lost > r.Republished && r.DeadLetterTopic != "" && !r.Again {
 		fmt.Fprintf(app.errorOutput, "the queue has lost %s\n%s\n", count(int(r.Lost), "unfinished job"), lostJobsHint(r.Group))

@@ -42,6 +42,8 @@ var (
 	ErrExpired   = errors.New("the source record is no longer in the log")
 	ErrQueueFull = errors.New("the queue has too many unfinished records to take more")
 	ErrPosition  = errors.New("the log has lost the letters before the saved position")
+	// ErrUnconfirmed precedes the first copy that would count as Job.Unconfirmed.
+	ErrUnconfirmed = errors.New("the queue no longer knows whether the job has succeeded since it died")
 )
 
 // ErrRejected marks an error of [Cluster.Revive] if the user may not re-drive, or the queue has no state for the partition.
@@ -102,7 +104,9 @@ type Job struct {
 	SkipExpired bool `json:"-"`
 	// Republishes says that each letter with a copy has Letter.Copy.
 	Republishes bool `json:"-"`
-	// HoldExpired makes Run go on after such a letter, leave the position before it, and return ErrExpired at the end.
+	// AllowUnconfirmed lets Run republish the copies that count as Unconfirmed, which Again does too.
+	AllowUnconfirmed bool `json:"-"`
+	// HoldExpired makes Run go on after an expired letter, leave the position before it, and return ErrExpired at the end.
 	// The next run reads the later letters again, so the queue must list all dead jobs, and none may be republished.
 	HoldExpired bool `json:"-"`
 	// Patience is how long Run waits without progress.
@@ -125,6 +129,14 @@ type Job struct {
 	expiredErr error
 	// expiredCopy says that such a letter has a copy.
 	expiredCopy bool
+}
+
+// DryRun returns a dry run with the settings of j.
+func (j *Job) DryRun() *Job {
+	dry := *j
+	dry.Execute, dry.Progress = false, nil
+	dry.Tally, dry.Unconfirmed, dry.progress = Tally{}, 0, progress{}
+	return &dry
 }
 
 // ExpiredError returns the ErrExpired with which a dry run would have ended if it had been executed, or nil.
@@ -347,7 +359,7 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 			r.noteLetter(l, result.Outcome(i, l.Source.Offset), gone)
 		}
 		republished := r.Republished
-		err = r.settle(ctx, batch[:result.Handled], result)
+		err = r.settle(ctx, batch[:result.Handled], result, unanswered)
 		if unanswered {
 			r.Unconfirmed += r.Republished - republished
 		}
@@ -361,7 +373,8 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 }
 
 // settle republishes the expired ones of the letters that the queue has handled, and moves the position over them all.
-func (r *run) settle(ctx context.Context, letters []Letter, result share.Redriven) error {
+// assumed says that the result is not from the queue.
+func (r *run) settle(ctx context.Context, letters []Letter, result share.Redriven, assumed bool) error {
 	isExpired := func(l Letter) bool { return slices.Contains(result.Expired, l.Source.Offset) }
 	var produced int // copies that are produced, and whose letters the loop has yet to reach
 	var failure error
@@ -375,6 +388,8 @@ func (r *run) settle(ctx context.Context, letters []Letter, result share.Redrive
 			if err := r.expire(l); err != nil {
 				return err
 			}
+		case assumed && r.Execute && !r.Again && !r.AllowUnconfirmed:
+			return fmt.Errorf("dead letter %d of %s-%d: %w", l.Offset, r.DeadLetterTopic, r.partition, ErrUnconfirmed)
 		default:
 			if produced == 0 && failure == nil {
 				produced, failure = r.republish(ctx, letters[i:], isExpired)

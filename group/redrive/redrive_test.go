@@ -536,3 +536,25 @@ func TestPositionFormat(t *testing.T) {
 		t.Errorf("%+v would not match the stored positions", got)
 	}
 }
+
+// orphanedWorld has lost its source topic.
+type orphanedWorld struct{ *world }
+
+func (orphanedWorld) Source(context.Context, string, int32) (string, int64, error) { return "", 0, nil }
+
+func TestUnconfirmedCopiesNeedConsent(t *testing.T) {
+	w := newWorld(t, 2)
+	w.republish = true
+	for _, skip := range []bool{false, true} {
+		job := bulk()
+		job.SkipExpired = skip
+		if err := job.Run(t.Context(), orphanedWorld{w}); !errors.Is(err, ErrUnconfirmed) || len(w.copies) > 0 || w.position != 0 {
+			t.Fatalf("%v; republished %v, position %d", err, w.copies, w.position)
+		}
+	}
+	job := bulk()
+	job.AllowUnconfirmed = true
+	if err := job.Run(t.Context(), orphanedWorld{w}); err != nil || job.Unconfirmed != 2 || !slices.Equal(w.copies, []int64{0, 1}) {
+		t.Errorf("%v; republished %v, %d unconfirmed", err, w.copies, job.Unconfirmed)
+	}
+}

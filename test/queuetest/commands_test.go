@@ -89,7 +89,7 @@ func (s site) testExpiredSources(t *testing.T) {
 
 	wantText(t, q.run("queue redrive NAME"), "dlq.expired 0 0 2 0 0")
 	q.wantFailure("queue redrive NAME --execute", 4, "no longer in the log", "--skip-expired")
-	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.expired 0 2 0 0 0")
+	wantText(t, q.run("queue redrive NAME --to NAME --execute --yes"), "dlq.expired 0 2 0 0 0")
 	q.wantLines(drain, "a", "b")
 	if copies := q.run("consume NAME --until end --json"); strings.Contains(copies, "dlq") {
 		t.Errorf("copies keep the letter's headers: %s", copies)

@@ -74,7 +74,7 @@ func (s site) testRedriveWithoutQueueState(t *testing.T) {
 	q.run("topic trim NAME --to end --yes")
 	q.run("group delete NAME")
 	q.run("queue reset NAME --topic dlq.NAME --to end --execute") // the queue now reads another topic
-	wantText(t, q.run("queue redrive NAME --dead-letter-topic dlq.NAME --to NAME --execute"), "dlq.stateless 0 1 0 0 0")
+	wantText(t, q.run("queue redrive NAME --dead-letter-topic dlq.NAME --to NAME --execute --yes"), "dlq.stateless 0 1 0 0 0")
 }
 
 // testRedriveAfterLostLetters puts new letters at the offsets of earlier ones, under the position from before.
@@ -115,7 +115,7 @@ func (s site) testRedriveOfReplacedSource(t *testing.T) {
 	check(t, q.kafka.ProduceSync(t.Context(), letter).FirstErr())
 	s.redriveInConsole(q, "source=NAME:0:0", http.StatusOK)
 	q.wantFailure("queue redrive NAME --execute", 4, "no longer in the log")
-	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.replaced 0 1 0 0 0")
+	wantText(t, q.run("queue redrive NAME --to NAME --execute --yes"), "dlq.replaced 0 1 0 0 0")
 	q.wantLines(drain, "lost", "new")
 }
 

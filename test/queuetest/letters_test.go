@@ -78,7 +78,7 @@ func (s site) testLargeLetters(t *testing.T) {
 	q.run("topic delete NAME --yes")
 	q.run("topic create NAME --partitions 1 --config max.message.bytes=1048700")
 	q.run("queue reset NAME --topic NAME --to start --execute")
-	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.large 0 2 0 0 0")
+	wantText(t, q.run("queue redrive NAME --to NAME --execute --yes"), "dlq.large 0 2 0 0 0")
 	wantValues("large")
 	q.wantFailure("queue describe NAME", 0, "max.message.bytes")
 }

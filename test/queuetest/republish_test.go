@@ -137,15 +137,59 @@ func (s site) testDryRunAfterAReset(t *testing.T) {
 	wantText(t, q.run("queue redrive NAME --execute"), "dlq.previewed 3 0 0 3 0")
 }
 
-func (s site) testRepublishingOfADeletedTopic(t *testing.T) {
-	q := s.newQueue(t, "orphaned", 1)
+// forgetfulQueue has dead letters of a, b and c. Job b has succeeded since, and commands then make the queue forget that.
+func (s site) forgetfulQueue(t *testing.T, name string, commands ...string) *queue {
+	q := s.newQueue(t, name, 1)
 	q.produce("a", "b", "c")
 	s.rejectAll(q)
-	q.run("topic delete NAME --yes")
+	q.run("queue redrive NAME --source NAME:0:1 --execute")
+	q.wantLines(drain, "b")
+	q.await("the worker to leave", func(d *queueadmin.Queue) bool { return len(d.Workers) == 0 })
 	q.run("topic create NAME-out --partitions 1")
-	q.wantFailure("queue redrive NAME --to NAME-out", 0, "no longer knows whether 3 of the 3")
-	wantText(t, q.run("queue redrive NAME --to NAME-out --json"), `"republished": 3`, `"unconfirmed": 3`)
-	q.wantFailure("queue redrive NAME --to NAME-out --execute", 0, "no longer knows whether 3 of the 3")
+	for _, command := range commands {
+		q.run(command)
+	}
+	return q
+}
+
+func (s site) testRepublishingOfForgottenJobs(t *testing.T) {
+	const trim, deleteTopic, deleteQueue = "topic trim NAME --to end --yes", "topic delete NAME --yes", "group delete NAME --yes"
+	for name, commands := range map[string][]string{
+		"topic-deleted":   {deleteTopic},
+		"topic-recreated": {deleteTopic, "topic create NAME --partitions 1", "queue reset NAME --topic NAME --to start --execute"},
+		"queue-moved":     {trim, deleteQueue, "queue reset NAME --topic NAME-out --to end --execute"},
+		"queue-recreated": {trim, deleteQueue, "queue reset NAME --topic NAME --to start --execute"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			q := s.forgetfulQueue(t, name, commands...)
+			const republish = "queue redrive NAME --dead-letter-topic dlq.NAME --to NAME-out"
+			q.wantFailure(republish, 0, "no longer knows whether 3 of the 3", "--execute asks")
+			wantText(t, q.run(republish+" --json"), `"republished": 3`, `"unconfirmed": 3`)
+			for _, flags := range []string{" --execute", " --execute --skip-expired", " --execute --json"} {
+				q.wantFailure(republish+flags, 2, "no longer knows whether 3 of the 3", "nothing was changed", "--yes")
+			}
+			q.run(republish + " --yes")
+			q.wantLines("consume NAME-out --until end")
+
+			wantText(t, q.run(republish+" --execute --yes"), "0 3 0 0 0") // no letter was passed over
+			wantText(t, q.run(republish+" --execute"), "0 0 0 0 0")
+			q.wantLines("consume NAME-out --until end", "a", "b", "c")
+		})
+	}
+}
+
+// --from asks for jobs to run again, whether or not they are dead.
+func (s site) testRepublishingOfChosenLetters(t *testing.T) {
+	q := s.forgetfulQueue(t, "chosen", "topic delete NAME --yes")
+	q.run("queue redrive NAME --from 2 --to NAME-out --execute")
+	q.wantLines("consume NAME-out --until end", "c")
+}
+
+func (s site) testRepublishingOfKnownJobs(t *testing.T) {
+	q := s.forgetfulQueue(t, "remembered", "topic trim NAME --to end --yes")
+	q.run("queue redrive NAME --to NAME-out --execute")
+	q.wantLines("consume NAME-out --until end", "a", "c")
 }
 
 func (s site) testJobsLostAfterARedrive(t *testing.T) {

@@ -48,7 +48,8 @@ func TestOneBroker(t *testing.T) {
 		"misspelled letters": s.testMisspelledDeadLetterTopic, "deleted jobs": s.testDeletionOfATopicWithJobs,
 		"concurrent copies": s.testConcurrentRepublishing, "held position": s.testRedriveWhileAnotherRepublishes, "no copies": s.testRepublishingWithoutCopies,
 		"trimmed jobs": s.testTrimOfJobs, "reset past jobs": s.testResetPastJobs, "deleted queue": s.testDeletionOfAQueueWithJobs,
-		"reset and trim": s.testRepublishingAfterAReset, "reset and dry run": s.testDryRunAfterAReset, "deleted source": s.testRepublishingOfADeletedTopic,
+		"reset and trim": s.testRepublishingAfterAReset, "reset and dry run": s.testDryRunAfterAReset, "forgotten jobs": s.testRepublishingOfForgottenJobs,
+		"chosen letters": s.testRepublishingOfChosenLetters, "known jobs": s.testRepublishingOfKnownJobs,
 		"lost after a redrive": s.testJobsLostAfterARedrive, "batched copies": s.testCopiesAreBatched,
 		"expired letters": s.testRedrivePastExpiredLetters, "unknown sources": s.testRedriveOfUnknownSources,
 	} {
