@@ -44,7 +44,8 @@ func newConsume(app *application) *cobra.Command {
 is interrupted. An interrupt exits with 0, or with 130 if --until or --count was
 not reached. --until names the first record that is not printed. If a leader
 cannot confirm its end, consume prints what is readable and then fails. If a
-topic is deleted, it exits with 4; a queue warns and waits for the topic.
+topic is deleted, it exits with 4; a queue warns and waits for the topic. With
+--until or --count, it gives up on a leader that keeps failing for --timeout.
 
 ` + positionHelp + `
 

@@ -35,11 +35,12 @@ type nativeConsume struct {
 
 func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until seek.Position) (err error) {
 	n := nativeConsume{consumeRun: c, topics: topics}
-	if n.cluster, err = c.app.dialNative(ctx, c.protocolFlags); err != nil {
+	flags := c.protocolFlags
+	flags.logger = c.stallLogger()
+	if n.cluster, err = c.app.dialNative(ctx, flags); err != nil {
 		return err
 	}
 	defer n.cluster.Close()
-	flags := c.protocolFlags
 	flags.isolation = readUncommitted
 	if n.uncommitted, err = c.app.dialNative(ctx, flags); err != nil {
 		return err
@@ -191,6 +192,7 @@ func (n *nativeConsume) step(ctx context.Context) error {
 	defer cancel()
 	polled, err := n.consumer.Poll(polling)
 	idle := errors.Is(err, context.DeadlineExceeded)
+	stalled := n.checkStall(idle)
 	switch {
 	case n.group != "" && errors.Is(err, client.ErrOffsetOutOfRange):
 		return n.passGaps(ctx, err)
@@ -208,7 +210,9 @@ func (n *nativeConsume) step(ctx context.Context) error {
 	case err != nil || n.finished():
 		return err
 	case idle:
-		return n.idle(ctx)
+		if err = n.idle(ctx); err == nil && !n.finished() {
+			err = stalled
+		}
 	case len(records) == 0:
 		_, err = n.skipCommitted(ctx)
 	}

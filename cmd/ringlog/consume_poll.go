@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -34,6 +35,8 @@ type poller struct {
 	refusedSince time.Time // when errors that may pass began; zero when the last answer was none
 	refusedLast  time.Time // the latest of those errors, for a queue
 	quietSince   time.Time // when the current series of idle polls began
+	// stalled is why reads from a leader have failed for --timeout. See checkStall.
+	stalled atomic.Pointer[error]
 }
 
 // poll returns what the client has fetched, errors too. Without records it returns after idleCheck, with idle set, but once
@@ -46,6 +49,9 @@ func (p *poller) poll(ctx context.Context, recordsMax int) (fetches kgo.Fetches,
 	fetches = p.client.PollRecords(polling, recordsMax)
 	quiet := polling.Err() != nil && ctx.Err() == nil && fetches.NumRecords() == 0
 	cancel()
+	if err := p.checkStall(quiet); err != nil {
+		return nil, false, err
+	}
 	if !quiet {
 		p.quietSince = time.Time{}
 		return fetches, false, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,6 +19,7 @@ import (
 	"ringlog/group/share"
 	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/seek"
+	"ringlog/internal/nativewire"
 	"ringlog/meta"
 )
 
@@ -95,7 +97,7 @@ func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails)
 	var failed failedAcks
 	// No fetch runs ahead of a poll: its locks could not be renewed.
 	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(known.Names()...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
-		kgo.MaxConcurrentFetches(0), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(failed.note), kgo.WithHooks(leaders))
+		kgo.MaxConcurrentFetches(0), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(failed.note), kgo.WithHooks(leaders, c.stallHook()))
 	if err != nil {
 		return err
 	}
@@ -227,7 +229,7 @@ func (c *consumeRun) pollQueueOnce(ctx context.Context) ([]*kgo.Record, error) {
 	polling, cancel := context.WithTimeout(ctx, 2*queueIdleCheck)
 	defer cancel()
 	fetches := c.client.PollRecords(polling, c.wanted())
-	if err := c.judgeQueue(fetches); err != nil {
+	if err := cmp.Or(c.judgeQueue(fetches), c.checkStall(fetches.NumRecords() == 0)); err != nil {
 		return fetches.Records(), err
 	}
 	if fetches.NumRecords() == 0 {
@@ -320,6 +322,14 @@ func (c *consumeRun) work(ctx, locked context.Context, jobs []*kgo.Record, attem
 	return verdicts, err
 }
 
+// workerGivesUp reports whether a run with an end stops at an error that the native worker would retry forever. The
+// worker reports those once they have lasted for --timeout, or at once for a storage error.
+func (c *consumeRun) workerGivesUp(err error, idleSince *time.Time) bool {
+	code, _ := errors.AsType[nativewire.Code](err)
+	_, ofJob := errors.AsType[*client.JobError](err)
+	return c.hasEnd && code.Retriable() && !ofJob && idleSince != nil && time.Since(*idleSince) >= c.app.timeout
+}
+
 func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	cluster, err := c.app.dialNative(ctx, c.protocolFlags)
 	if err != nil {
@@ -332,6 +342,9 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	var warning sync.Mutex  // guards rejected, doubt and reportedLoss
 	var failed, rejected, doubt error
 	var reportedLoss jobPosition // the job whose lost lock the runner has just reported
+	// idleSince is nil during a job.
+	var idleSince atomic.Pointer[time.Time]
+	idleSince.Store(new(time.Now()))
 	config := client.WorkerConfig{Group: c.queue, Topics: topics, OnError: func(err error) {
 		warning.Lock()
 		defer warning.Unlock()
@@ -346,6 +359,10 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 			stop()
 		} else if errors.Is(err, client.ErrCorrupt) {
 			rejected = cmp.Or(rejected, err)
+			stop()
+			return
+		} else if working.Err() == nil && c.workerGivesUp(err, idleSince.Load()) {
+			rejected = c.gaveUp(err)
 			stop()
 			return
 		}
@@ -372,6 +389,8 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	err = cluster.Work(working, config, func(locked context.Context, job client.Job) error {
 		printing.Lock()
 		defer printing.Unlock()
+		idleSince.Store(nil)
+		defer func() { idleSince.Store(new(time.Now())) }()
 		if failed != nil || c.stopped() {
 			return givenBack.native()
 		}

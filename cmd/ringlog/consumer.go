@@ -83,7 +83,7 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 // fetchOptions are those of the client that printAll polls, with or without a group.
 func (c *consumeRun) fetchOptions() []kgo.Opt {
 	return []kgo.Opt{kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchIsolationLevel(c.isolationLevel()), kgo.KeepControlRecords(),
-		kgo.KeepRetryableFetchErrors(), kgo.RetryBackoffFn(c.backoff)}
+		kgo.KeepRetryableFetchErrors(), kgo.RetryBackoffFn(c.backoff), kgo.WithHooks(c.stallHook())}
 }
 
 func (c *consumeRun) isolationLevel() kgo.IsolationLevel {

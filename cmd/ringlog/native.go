@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -22,7 +23,8 @@ const nativeAddrUsage = "native `addresses` of brokers, separated by commas, for
 type protocolFlags struct {
 	protocol    string
 	nativeAddrs []string
-	isolation   string // of consume
+	isolation   string       // of consume
+	logger      *slog.Logger // of consume; may be nil
 }
 
 func (f *protocolFlags) addProtocolFlags(command *cobra.Command) {
@@ -49,7 +51,7 @@ func (app *application) dialNative(ctx context.Context, f protocolFlags) (*clien
 		return nil, usageErrorf("--timeout must be positive and --wait must not be negative")
 	}
 	config := client.Config{ClientID: "ringlog-cli", ReadUncommitted: f.isolation == readUncommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.DialTLS(), SASL: app.auth.SASL}
-	config.Logger = slog.New(slog.DiscardHandler) // commands report failures themselves
+	config.Logger = cmp.Or(f.logger, slog.New(slog.DiscardHandler)) // commands report failures themselves
 	var err error
 	if config.Brokers, err = app.parseAddresses("--native-addr", hostport.NoDefault, f.nativeAddrs...); err != nil {
 		return nil, err
