@@ -3,9 +3,11 @@ package engine
 import (
 	"fmt"
 	"math"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	"ringlog/record"
 )
@@ -128,4 +130,26 @@ func TestEndlessRetentionDoesNotLimitMerging(t *testing.T) {
 			t.Errorf("retention.ms=%d leaves %d segments", retentionMillis, count)
 		}
 	}
+}
+
+// A queue of the log can keep pointing to a job that has waited in it.
+func TestEndedPassKeepsNoMemory(t *testing.T) {
+	r, _ := crashRig(t, compacted(), func(o *Options) { o.CleanBytesPerSecond = 4 << 10 })
+	r.fillKeys(60, 3)
+	cleaner := &r.step.shards[0].cleaner
+	if r.pass(defaultCleanInterval + time.Second); !cleaner.running {
+		t.Fatal("no pass is running")
+	}
+	job, pass := cleaner.pass.job, cleaner.pass
+	for i := 0; !job.ended; i++ {
+		if r.pass(time.Second); i == 1000 {
+			t.Fatal("the pass does not end")
+		}
+	}
+	state, buffer := weak.Make(pass), weak.Make(&pass.file.memory[0])
+	runtime.GC()
+	if state.Value() != nil || buffer.Value() != nil {
+		t.Errorf("the pass is kept: %t; its buffer is kept: %t", state.Value() != nil, buffer.Value() != nil)
+	}
+	runtime.KeepAlive(job)
 }

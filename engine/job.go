@@ -109,9 +109,20 @@ func (s *shard) resume(j *job) (running bool) {
 // forgetJob drops ended jobs once they are half of the list: thousands of logs can have a job each.
 func (s *shard) forgetJob(j *job) {
 	j.ended = true
+	j.dropMemory()
 	if s.jobsEnded++; 2*s.jobsEnded >= len(s.jobs) {
 		s.jobs, s.jobsEnded = slices.DeleteFunc(s.jobs, func(j *job) bool { return j.ended }), 0
 	}
+}
+
+// dropMemory lets the collector have what an ended job has worked with. The job itself can stay reachable for long,
+// from the unused part of any queue in which it has waited, and each log has such queues.
+func (j *job) dropMemory() {
+	if j.abandoned { // its operations may be in flight
+		return
+	}
+	j.run, j.urgent, j.views, j.one = nil, nil, nil, disk.Operation{}
+	clear(j.transfer.pieces[:cap(j.transfer.pieces)])
 }
 
 // abandonJobs ends every job where it stands: each wait returns ErrClosed.
