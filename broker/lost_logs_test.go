@@ -2,8 +2,6 @@ package broker_test
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,19 +25,5 @@ func TestReplacementWaitsForAFencedBrokerButNotForAnEndedEpoch(t *testing.T) {
 		}
 		c.expectError(commit(self.Epoch), context.DeadlineExceeded)
 		c.expectError(commit(self.Epoch-1), meta.ErrStaleBroker)
-	})
-}
-
-func TestUsableReplicaReportsItsLastEpoch(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
-		c.check(c.nodes[1].send(plainRecord()).result())
-		c.elect("orders", 2)
-		c.check(c.nodes[2].send(plainRecord()).result())
-		response, err := c.nodes[1].call(c.Context(), 3, "logs.inspect", []byte(`{"Partitions":[{"Topic":"orders"}]}`))
-		c.check(err)
-		want := fmt.Sprintf(`"last_epoch":{"epoch":%d,"start_offset":1}`, c.orders().LeaderEpoch)
-		if !strings.Contains(string(response), want) {
-			c.Errorf("%s lacks %s", response, want)
-		}
 	})
 }

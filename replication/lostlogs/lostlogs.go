@@ -65,19 +65,6 @@ func (r *Remains) keptFrom(start int64) int64 {
 	return max(kept, 0)
 }
 
-// truncated returns r without the offsets from end on. It assumes that the gaps that are not listed come before end.
-func (r Remains) truncated(end int64) Remains {
-	gaps := r.Gaps
-	r.End, r.Gaps = min(r.End, end), nil
-	for _, gap := range gaps {
-		r.GapOffsets -= max(gap.To-max(gap.From, end), 0)
-		if gap.From < end {
-			r.Gaps = append(r.Gaps, Range{gap.From, min(gap.To, end)})
-		}
-	}
-	return r
-}
-
 // Partition is the plan for one partition.
 type Partition struct {
 	Topic     string `json:"topic"`
@@ -110,12 +97,6 @@ const (
 	StateOffline State = "offline" // its log may be intact, as on a disk that has failed
 )
 
-// Epoch is a leader epoch, and the first offset that a replica has of it.
-type Epoch struct {
-	Epoch int32 `json:"epoch"`
-	Start int64 `json:"start_offset"`
-}
-
 // Replica is what one broker knows of a partition. Brokers exchange it as JSON: add fields, and change none.
 type Replica struct {
 	Topic     string `json:"topic"`
@@ -126,8 +107,6 @@ type Replica struct {
 	Log   string `json:"log,omitempty"`
 	Cause string `json:"cause,omitempty"`
 	Remains
-	// LastEpoch is nil if the log has no batch, or if the broker runs a release that does not report it.
-	LastEpoch *Epoch `json:"last_epoch,omitempty"`
 	Token     string `json:"token,omitempty"`
 	Pending   bool   `json:"pending,omitempty"`
 	BytesDone int64  `json:"bytes_done,omitempty"`

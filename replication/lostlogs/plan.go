@@ -51,7 +51,11 @@ func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) 
 	if len(lostReplicas) == 0 {
 		return plan, false
 	}
-	best, rival := choose(lostReplicas, usableReplicas, p.LeaderEpoch)
+	best := mostComplete(lostReplicas)
+	// An unclean election of a replica that ends before any lost one would use offsets again.
+	end := slices.MaxFunc(lostReplicas, func(a, b *Replica) int { return cmp.Compare(a.End, b.End) }).End
+	usableReplicas = slices.DeleteFunc(usableReplicas, func(r *Replica) bool { return r.Kept() == 0 || r.End < end })
+	rival := mostComplete(append(usableReplicas, best))
 	slices.Sort(plan.Groups)
 	plan.Broker, plan.Log, plan.Cause, plan.Remains, plan.KnownEnd = best.Broker, best.Log, best.Cause, best.Remains, knownEnd
 	switch {
@@ -60,7 +64,7 @@ func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) 
 		plan.Error = fmt.Sprintf("its leader, broker %d, cannot be inspected; try again when it is up with all its disks, or fenced", p.Leader)
 	case len(unseen) > 0 && !r.Partial:
 		plan.Error = fmt.Sprintf("the replicas on brokers %v cannot be inspected and may be intact; start them with all their disks, or add --partial", unseen)
-	case rival != nil:
+	case rival != best:
 		plan.Error = fmt.Sprintf("the replica on broker %d has more; run ringlog cluster elect --unclean %s", rival.Broker, adminwire.Operands(topic.Name))
 	default:
 		plan.Token, plan.NextOffset = best.Token, nextOffset(topic, plan.Remains, r.NextOffset)
@@ -68,60 +72,19 @@ func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) 
 	return plan, true
 }
 
-// candidate is a replica with the part of its remains that counts in a comparison.
-type candidate struct {
-	replica *Replica
-	Remains
-}
-
-// choose returns the most complete of the lost replicas, and a usable one that should be elected instead, or nil.
-func choose(lost, usable []*Replica, leaderEpoch int32) (best, rival *Replica) {
-	all := withoutDivergedTails(slices.Concat(lost, usable), leaderEpoch)
-	lostCandidates, usableCandidates := all[:len(lost)], all[len(lost):]
-	chosen := mostComplete(lostCandidates)
-	// An unclean election of a replica that ends before any lost one would use offsets again.
-	var end int64
-	for _, c := range lostCandidates {
-		end = max(end, c.End)
-	}
-	rivals := slices.DeleteFunc(usableCandidates, func(c candidate) bool { return c.Kept() <= 0 || c.End < end })
-	if winner := mostComplete(append(rivals, chosen)); winner.replica != chosen.replica {
-		return chosen.replica, winner.replica
-	}
-	return chosen.replica, nil
-}
-
-// withoutDivergedTails ends each replica where another one has begun a later leader epoch, because that leader has
-// replaced the records from there on. Among logs without gaps, the highest last epoch thus wins, and then the longest
-// log, as in Kafka's unclean recovery. A replica whose epoch is unknown is compared by its offsets alone. That includes
-// an epoch above the partition's, which can be corruption.
-func withoutDivergedTails(replicas []*Replica, leaderEpoch int32) []candidate {
-	known := func(r *Replica) bool { return r.LastEpoch != nil && r.LastEpoch.Epoch <= leaderEpoch }
-	candidates := make([]candidate, len(replicas))
-	for i, r := range replicas {
-		candidates[i] = candidate{r, r.Remains}
-		for _, other := range replicas {
-			if known(r) && known(other) && other.LastEpoch.Epoch > r.LastEpoch.Epoch {
-				candidates[i].Remains = candidates[i].truncated(other.LastEpoch.Start)
-			}
-		}
-	}
-	return candidates
-}
-
-// mostComplete returns the candidate that keeps the most offsets, then the one that reaches furthest, then the first.
+// mostComplete returns the replica that keeps the most offsets, then the one that reaches furthest, then the first.
 // The end alone says little: of a log whose directory is gone, the commit journal still has the last few records.
 // Offsets that one replica has deleted, as by retention, do not count for the others.
-func mostComplete(candidates []candidate) candidate {
-	keeping := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return c.Kept() <= 0 })
+func mostComplete(replicas []*Replica) *Replica {
+	keeping := slices.DeleteFunc(slices.Clone(replicas), func(r *Replica) bool { return r.Kept() == 0 })
 	if len(keeping) == 0 {
-		return candidates[0]
+		return replicas[0]
 	}
 	var start int64
-	for _, c := range keeping {
-		start = max(start, c.Start)
+	for _, r := range keeping {
+		start = max(start, r.Start)
 	}
-	return slices.MaxFunc(keeping, func(a, b candidate) int {
+	return slices.MaxFunc(keeping, func(a, b *Replica) int {
 		return cmp.Or(cmp.Compare(a.keptFrom(start), b.keptFrom(start)), cmp.Compare(a.End, b.End), cmp.Compare(a.Kept(), b.Kept()))
 	})
 }

@@ -1,7 +1,6 @@
 package lostlogs
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -66,6 +65,19 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestNoElectionReusesTheOffsetsOfAReplicaThatIsNotChosen(t *testing.T) {
+	p := &meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2, 3}, LogID: meta.LogID{1}}
+	log := p.LogID.String()
+	plan, _ := Plan(new(meta.Topic), p, []Replica{
+		{Broker: 1, State: StateLost, Log: log, Remains: Remains{End: 320}},
+		{Broker: 2, State: StateLost, Log: log, Remains: Remains{End: 350, Gaps: []Range{{0, 312}}, GapOffsets: 312}},
+		{Broker: 3, State: StateUsable, Log: log, Remains: Remains{End: 330}},
+	}, Request{})
+	if plan.Broker != 1 || plan.Error != "" {
+		t.Errorf("the plan is %+v", plan)
+	}
+}
+
 func TestOnlyAConfirmedReplacementIsASuccess(t *testing.T) {
 	plan := Partition{Topic: "t", Token: "a"}
 	for want, response := range map[string]Response{
@@ -92,53 +104,8 @@ func TestChoiceAmongThreeReplicasIgnoresTheirOrder(t *testing.T) {
 	tail := &Replica{Broker: 2, Remains: Remains{End: 150, Gaps: []Range{{0, 95}}, GapOffsets: 95}}
 	trimmed := &Replica{Broker: 3, Remains: Remains{Start: 90, End: 110}}
 	for _, replicas := range [][]*Replica{{head, tail, trimmed}, {trimmed, head, tail}, {tail, trimmed, head}} {
-		if chosen, _ := choose(replicas, nil, 0); chosen != tail {
+		if chosen := mostComplete(replicas); chosen != tail {
 			t.Errorf("with broker %d first, broker %d is chosen", replicas[0].Broker, chosen.Broker)
-		}
-	}
-}
-
-func TestChoiceByLeaderEpoch(t *testing.T) {
-	// A log has its last epoch from the offset since on. An epoch of -1 is not reported.
-	log := func(end int64, epoch int32, since int64, gaps ...Range) *Replica {
-		r := &Replica{Remains: Remains{End: end, Gaps: gaps}}
-		for _, gap := range gaps {
-			r.GapOffsets += gap.To - gap.From
-		}
-		if epoch >= 0 {
-			r.LastEpoch = &Epoch{epoch, since}
-		}
-		return r
-	}
-	diverged, newer, journalOnly := log(400, 4, 0), log(350, 5, 300), log(350, 5, 312, Range{0, 312})
-	unknown, shortOlder, longer := log(400, -1, 0), log(320, 4, 0), log(360, 5, 300)
-	smallGap, shortUnknown := log(350, 5, 300, Range{10, 20}), log(350, -1, 0)
-	gapsInTail, largeGap := log(400, 4, 0, Range{290, 330}, Range{340, 390}), log(350, 5, 300, Range{0, 55})
-	emptied, trimmedNewer := &Replica{Remains: Remains{Start: 400, End: 400}}, &Replica{Remains: Remains{Start: 310, End: 350}}
-	for name, c := range map[string]struct {
-		lost, usable []*Replica
-		best, rival  *Replica
-	}{
-		"the newer epoch wins":                    {lost: []*Replica{diverged, newer}, best: newer},
-		"then the longer log":                     {lost: []*Replica{diverged, newer, longer}, best: longer},
-		"a diverged tail is no match for a gap":   {lost: []*Replica{diverged, smallGap}, best: smallGap},
-		"a newer journal alone does not win":      {lost: []*Replica{journalOnly, shortOlder}, best: shortOlder},
-		"gaps in a diverged tail do not count":    {lost: []*Replica{log(350, 5, 300, Range{0, 65}), gapsInTail}, best: gapsInTail},
-		"an empty log hides no gap of the others": {lost: []*Replica{emptied, journalOnly, shortOlder}, best: shortOlder},
-		"older records decide a tie":              {lost: []*Replica{trimmedNewer, newer}, best: newer},
-		"nor do they count twice":                 {lost: []*Replica{gapsInTail, largeGap, journalOnly}, best: largeGap},
-		"a longer log without an epoch wins":      {lost: []*Replica{newer, unknown}, best: unknown},
-		"a shorter one does not":                  {lost: []*Replica{shortUnknown, diverged}, best: diverged},
-		"an impossible epoch is ignored":          {lost: []*Replica{log(350, 6, 300), diverged}, best: diverged},
-		"a newer usable log is elected":           {lost: []*Replica{diverged}, usable: []*Replica{newer}, best: diverged, rival: newer},
-		"a diverged usable log is not":            {lost: []*Replica{newer}, usable: []*Replica{diverged}, best: newer},
-		"nor one that ends before any lost log":   {lost: []*Replica{shortOlder, journalOnly}, usable: []*Replica{log(330, 5, 312)}, best: shortOlder},
-	} {
-		for range 2 {
-			if best, rival := choose(c.lost, c.usable, 5); best != c.best || rival != c.rival {
-				t.Errorf("%s: the best is %+v, and the rival %+v", name, best, rival)
-			}
-			slices.Reverse(c.lost)
 		}
 	}
 }

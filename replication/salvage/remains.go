@@ -20,10 +20,6 @@ type Remains struct {
 	KnownEnd int64
 	// LastEpoch is the leader epoch of the last intact batch, or -1.
 	LastEpoch int32
-	// EpochMax is the highest leader epoch of an intact batch, or -1, and EpochMaxStart the first intact offset that has
-	// it. It differs from LastEpoch only after corruption, because no checksum covers the epoch of a batch.
-	EpochMax      int32
-	EpochMaxStart int64
 	// Gaps are the offsets below End that have no intact batch.
 	Gaps []Range
 	// Undecided counts the excluded transactions.
@@ -40,13 +36,10 @@ type Remains struct {
 // Inspect reads all of the log from an offset on, and reports its progress in bytes. With prefix, the remains end at the
 // first gap and include open transactions, which suits a log that will be copied again from there.
 func (s *Source) Inspect(ctx context.Context, from int64, prefix bool, progress func(bytes int)) (*Remains, error) {
-	r := &Remains{source: s, from: max(from, s.start), prefix: prefix, EpochMax: -1}
+	r := &Remains{source: s, from: max(from, s.start), prefix: prefix}
 	var err error
 	r.ID, err = r.walk(ctx, &r.header, func(batch record.Batch) error {
 		progress(len(batch))
-		if batch.LeaderEpoch() > r.EpochMax {
-			r.EpochMax, r.EpochMaxStart = batch.LeaderEpoch(), batch.BaseOffset()
-		}
 		return nil
 	})
 	if err != nil {

@@ -293,35 +293,6 @@ func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
 	}
 }
 
-func TestAcceptedLossPrefersANewerEpochToALongerLog(t *testing.T) {
-	testenv.SoakOnly(t)
-	t.Parallel()
-	s := startSite(t, shortSession)
-	older, newer, other := s.Nodes[0], s.Nodes[1], s.Nodes[2]
-	s.createOn("t", older.ID, newer.ID)
-	s.run("config set topic t segment.bytes=1048576 --yes", "")
-	s.produceLarge(s.client(), "t", 10)
-	must(t, s.AwaitInSync(t.Context()))
-	must(t, newer.Stop())
-	s.produceLarge(s.client(), "t", 2*fourSegments)
-	must(t, errors.Join(older.Stop(), other.Stop()))
-	must(t, (&devcluster.Cluster{Nodes: s.Nodes[1:]}).Start(t.Context()))
-	s.eventually("cluster elect --unclean t --yes", "broker 2 leads")
-	s.produceLarge(s.client(), "t", fourSegments)
-	must(t, errors.Join(newer.Stop(), other.Stop()))
-	for _, n := range s.Nodes[:2] {
-		files := segmentFiles(t, "t", n.DataDir)
-		removeSegment(t, files, len(files)-1, ".log")
-	}
-	must(t, s.Start(t.Context()))
-	s.eventually("cluster accept-loss t --dry-run --json", `"token"`)
-	if plan := runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss t --dry-run").Partitions[0]; plan.Broker != newer.ID {
-		t.Errorf("the plan is %+v", plan)
-	}
-	s.eventually("cluster accept-loss t --yes", "Brought back 1 partition")
-	must(t, s.AwaitInSync(t.Context()))
-}
-
 func TestReplicaThatMissedAPartialAcceptanceSetsItsRecordsAside(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()

@@ -198,9 +198,6 @@ func (l *LostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlo
 			replica.Error = log.inspection.err.Error()
 		default:
 			replica.Remains, replica.Token = log.describeRemains(), log.token(replica.Log)
-			if log.remains.EpochMax >= 0 {
-				replica.LastEpoch = &lostlogs.Epoch{Epoch: log.remains.EpochMax, Start: log.remains.EpochMaxStart}
-			}
 		}
 	}
 	return replicas, nil
@@ -222,9 +219,6 @@ func (l *LostLogs) describe(replica *lostlogs.Replica, topic *node.Topic, fresh 
 	case at.Err == nil && at.Log != nil && at.Log.State().Err == nil:
 		f := at.Log.Frontiers()
 		replica.State, replica.Remains = lostlogs.StateUsable, lostlogs.Remains{Start: f.Start, End: f.Next, KnownEnd: f.Next, GapOffsets: at.Log.State().Unreadable}
-		if epochs := at.Log.State().Epochs; len(epochs) > 0 {
-			replica.LastEpoch = new(lostlogs.Epoch(epochs[len(epochs)-1]))
-		}
 		return nil
 	case !IsLoss(at.Err):
 		return nil
