@@ -149,7 +149,7 @@ type Broker struct {
 	tiers             *tiering.Service
 	stalls            *stalls.Monitor
 	clients           clientmetrics.Registry
-	// offlineLogsTurn is held by listOfflineLogs, so that an older list cannot replace a newer one.
+	// offlineLogsTurn is held by listOfflineLogs and AdmitDisk, so that an older list cannot replace a newer state.
 	offlineLogsTurn chan struct{}
 
 	closing context.Context

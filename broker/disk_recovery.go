@@ -88,23 +88,26 @@ func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, 
 
 // AdmitDisk has the metadata treat the recovered logs as restarted, and then serves them. It waits for a quorum.
 //
-// The metadata lists the logs as offline before the disk is admitted, however short its failure was, and they leave that
-// list afterwards. A report of the failure that is still in flight therefore cannot take them offline once they serve.
+// No report of offline logs is in flight meanwhile, because a late one would take the logs offline once they serve.
+// A failure that no report has caught stays unreported: a listed log without in-sync followers can lose an unclean election.
 func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartLogs) error {
-	before := b.Image()
-	if err := b.restartLogs(ctx, restart); err != nil {
-		return err
-	}
-	if err := b.bringDiskOnline(index, before); err != nil {
+	if err := b.bringDiskOnline(ctx, index, restart); err != nil {
 		return err
 	}
 	_, _ = b.listOfflineLogs(ctx, nil) // reportOfflineDisks repeats it
 	return nil
 }
 
-// bringDiskOnline opens the logs of a recovered disk for requests and replication. before is the image that precedes
-// their meta.RestartLogs.
-func (b *Broker) bringDiskOnline(index int, before *meta.Image) error {
+func (b *Broker) bringDiskOnline(ctx context.Context, index int, restart meta.RestartLogs) error {
+	release, err := b.takeOfflineLogsTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	before := b.Image()
+	if err := b.restartLogs(ctx, restart); err != nil {
+		return err
+	}
 	store, r := b.node.RealEngine, &b.reconciler
 	b.repair.Salvage.ForgetSeen(index)
 	b.repair.Salvage.Store.ListDisk(index)
@@ -124,14 +127,9 @@ func (b *Broker) bringDiskOnline(index int, before *meta.Image) error {
 	return nil
 }
 
-// restartLogs lists the logs of offline disks, proposes command, and returns when the image shows both.
 func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) error {
 	for {
-		var result meta.Result
-		_, err := b.listOfflineLogs(ctx, nil)
-		if err == nil {
-			result, err = b.node.ProposeWithin(ctx, repairer.TombstoneProposalTimeout, command)
-		}
+		result, err := b.node.ProposeWithin(ctx, repairer.TombstoneProposalTimeout, command)
 		if err == nil {
 			return b.node.AwaitIndex(ctx, result.(meta.Applied).Index)
 		}

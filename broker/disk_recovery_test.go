@@ -57,3 +57,25 @@ func TestLateReportDoesNotTakeARecoveredDiskOffline(t *testing.T) {
 		c.check(n.send(plainRecord()).result())
 	})
 }
+
+// A listed log could lose an unclean election to a replica that is behind.
+func TestShortDiskFailureIsNotReportedAfterwards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := formCluster(t)
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		c.start(1, nil)
+		n := c.nodes[1]
+		c.createTopic(n, "orders", 1)
+		c.check(n.send(plainRecord()).result())
+
+		c.nextOfflineReport.Store(&valve{})
+		n.closeDisk()
+		c.check(n.store.ReopenDisk(c.Context(), 0, engine.DiskOptions{}))
+		restart, err := n.RecoverDisk(c.Context(), 0)
+		c.check(err)
+		c.check(n.AdmitDisk(c.Context(), 0, restart))
+		if c.nextOfflineReport.Load() == nil {
+			c.Fatal("the logs were reported offline")
+		}
+	})
+}

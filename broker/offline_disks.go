@@ -38,12 +38,11 @@ func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (ind
 	if !b.reportsOfflineLogs() {
 		return b.Image().Index, nil
 	}
-	select {
-	case b.offlineLogsTurn <- struct{}{}:
-		defer func() { <-b.offlineLogsTurn }()
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+	release, err := b.takeOfflineLogsTurn(ctx)
+	if err != nil {
+		return 0, err
 	}
+	defer release()
 	image := b.Image() // read first: replication has then seen every log that it lists
 	self, _ := image.Broker(b.options.NodeID)
 	logs := slices.Concat(b.logsOnOfflineDisks(), b.withdrawnLogs(), further)
@@ -54,6 +53,16 @@ func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (ind
 	result, err := b.node.ProposeWithin(ctx, node.ProposalTimeout, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs})
 	applied, _ := result.(meta.Applied)
 	return applied.Index, err
+}
+
+// takeOfflineLogsTurn waits for the report in flight, and holds back further ones until release is called.
+func (b *Broker) takeOfflineLogsTurn(ctx context.Context) (release func(), err error) {
+	select {
+	case b.offlineLogsTurn <- struct{}{}:
+		return func() { <-b.offlineLogsTurn }, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }
 
 // depart keeps the leaders of logs from acknowledging alone. Call done when the request to list them has returned.
