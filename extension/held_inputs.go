@@ -27,6 +27,10 @@ func (r offsetRange) union(other offsetRange) offsetRange {
 	return offsetRange{min(r.first, other.first), max(r.end, other.end)}
 }
 
+func (r offsetRange) covers(other offsetRange) bool {
+	return r.first <= other.first && other.end <= r.end
+}
+
 // requestReads is what the handler has read in one request. failedAppends.mu guards ranges.
 type requestReads struct {
 	request uint64
@@ -37,10 +41,10 @@ type requestReads struct {
 type heldInput struct {
 	partitionKey
 	offsetRange
-	request uint64
-	write   uint64 // the append's fingerprint, or 0 if the hold stands for several appends
-	at      time.Time
-	err     error
+	reads *requestReads
+	write uint64 // the append's fingerprint, or 0 if the hold stands for several appends
+	at    time.Time
+	err   error
 }
 
 type heldInputs []heldInput
@@ -51,7 +55,7 @@ func (h *heldInputs) add(w *Write, key uint64, at time.Time) {
 		return
 	}
 	for partition, offsets := range w.reads.ranges {
-		hold := heldInput{partition, offsets, w.reads.request, key, at, w.Err}
+		hold := heldInput{partition, offsets, w.reads, key, at, w.Err}
 		earlier := -1
 		if len(*h) >= failedWritesMax {
 			earlier = slices.IndexFunc(*h, func(other heldInput) bool { return other.partitionKey == partition })
@@ -69,20 +73,20 @@ func (h *heldInputs) add(w *Write, key uint64, at time.Time) {
 func (h *heldInputs) release(key uint64, reads *requestReads) {
 	for i := range *h {
 		hold := &(*h)[i]
-		if reads == nil || reads.request <= hold.request {
+		if reads == nil || reads.request <= hold.reads.request {
 			continue
 		}
 		if again, read := reads.ranges[hold.partitionKey]; read && again.first <= hold.first {
 			hold.first = max(hold.first, again.end)
 		}
 	}
-	// Two requests may have failed to store equal records, and one success makes up for only one of them.
-	var repeated uint64
+	// Requests may have made equal records from different input, and one success makes up for only one such input.
+	var repeated *requestReads
 	if i := slices.IndexFunc(*h, func(hold heldInput) bool { return hold.write == key }); i >= 0 {
-		repeated = (*h)[i].request
+		repeated = (*h)[i].reads
 	}
 	*h = slices.DeleteFunc(*h, func(hold heldInput) bool {
-		return hold.first >= hold.end || hold.write == key && hold.request == repeated
+		return hold.first >= hold.end || hold.write == key && repeated.ranges[hold.partitionKey].covers(hold.offsetRange)
 	})
 }
 
@@ -125,10 +129,13 @@ func (p *pipeline) noteRead(partition partitionKey, offsets offsetRange) {
 	p.reads.ranges[partition] = offsets
 }
 
-func (p *pipeline) notePage(page Page) {
-	if n := len(page.Records); n > 0 {
-		p.noteRead(partitionKey{page.Topic, page.Partition}, offsetRange{page.Records[0].Offset, page.Records[n-1].Offset + 1})
+// readFrom returns what a read from an offset has covered, given its first record and the offset that it has reached.
+// That includes offsets without a record, such as those of transaction markers, so that consecutive reads leave no gap.
+func readFrom(from, firstRecord, next int64) offsetRange {
+	if from == Latest {
+		return offsetRange{firstRecord, next}
 	}
+	return offsetRange{min(max(from, 0), firstRecord), next}
 }
 
 // noting returns items. If the handler iterates over them, it calls note for each.
@@ -151,14 +158,40 @@ func noting[T any](ctx context.Context, p *pipeline, items iter.Seq2[T, error], 
 type notedSubscription struct {
 	Subscription
 	pipeline *pipeline
+	// next is where the handler continues in a partition, and start is that for the others. The handler owns them.
+	next  map[partitionKey]int64
+	start int64
+}
+
+func newNotedSubscription(subscription Subscription, p *pipeline, selection Selection) notedSubscription {
+	s := notedSubscription{subscription, p, map[partitionKey]int64{}, Latest}
+	if selection.FromEarliest || selection.Cursors != nil {
+		s.start = Earliest
+	}
+	for _, c := range selection.Cursors {
+		s.next[partitionKey{c.Topic, c.Partition}] = c.Offset
+	}
+	return s
+}
+
+func (s notedSubscription) note(firstRecord int64, reached Cursor) {
+	partition := partitionKey{reached.Topic, reached.Partition}
+	from, known := s.next[partition]
+	if !known {
+		from = s.start
+	}
+	s.next[partition] = reached.Offset
+	s.pipeline.noteRead(partition, readFrom(from, firstRecord, reached.Offset))
 }
 
 func (s notedSubscription) Pages(ctx context.Context) iter.Seq2[Page, error] {
-	return noting(ctx, s.pipeline, s.Subscription.Pages(ctx), s.pipeline.notePage)
+	return noting(ctx, s.pipeline, s.Subscription.Pages(ctx), func(page Page) {
+		if len(page.Records) > 0 {
+			s.note(page.Records[0].Offset, page.Cursor())
+		}
+	})
 }
 
 func (s notedSubscription) Records(ctx context.Context) iter.Seq2[Delivery, error] {
-	return noting(ctx, s.pipeline, s.Subscription.Records(ctx), func(d Delivery) {
-		s.pipeline.noteRead(partitionKey{d.Topic, d.Partition}, offsetRange{d.Offset, d.Offset + 1})
-	})
+	return noting(ctx, s.pipeline, s.Subscription.Records(ctx), func(d Delivery) { s.note(d.Offset, d.Cursor()) })
 }

@@ -126,7 +126,9 @@ func (s orderedSession) Read(ctx context.Context, request ReadRequest, use func(
 		return s.Session.Read(ctx, request, use)
 	}
 	return s.Session.Read(ctx, request, func(page Page) error {
-		s.pipeline.notePage(page)
+		if len(page.Records) > 0 {
+			s.pipeline.noteRead(partitionKey{page.Topic, page.Partition}, readFrom(request.Offset, page.Records[0].Offset, page.Next))
+		}
 		return use(page)
 	})
 }
@@ -135,7 +137,7 @@ func (s orderedSession) Subscribe(ctx context.Context, topic string, partition i
 	return func(yield func(Record, error) bool) {
 		s.beforeRead(topic, 0) // an append may create the topic, or move Latest
 		noting(ctx, s.pipeline, s.Session.Subscribe(ctx, topic, partition, offset), func(r Record) {
-			s.pipeline.noteRead(partitionKey{topic, partition}, offsetRange{r.Offset, r.Offset + 1})
+			s.pipeline.noteRead(partitionKey{topic, partition}, readFrom(offset, r.Offset, r.Offset+1))
 		})(yield)
 	}
 }
@@ -152,7 +154,7 @@ func (s orderedSession) Follow(ctx context.Context, selection Selection) (Subscr
 	if err != nil {
 		return nil, err
 	}
-	return notedSubscription{subscription, s.pipeline}, nil
+	return newNotedSubscription(subscription, s.pipeline, selection), nil
 }
 
 func (s orderedSession) Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error) {

@@ -186,6 +186,9 @@ func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
 		{"up to the input", []string{"read1 fail", "hand1"}, passed},
 		{"after a retry", []string{"read0 fail", "retry", "hand1"}, passed},
 		{"two retries of two equal writes", []string{"read0 fail", "read1 fail", "retry", "write", "retry", "hand2"}, passed},
+		{"one retry after two failures with the same input", []string{"read0 fail", "read0 fail", "retry", "hand1"}, passed},
+		{"processed again without a deleted record", []string{"read0 read1 fail", "delete1", "earliest write", "hand2"}, passed},
+		{"followed again without a deleted record", []string{"read0 read1 fail", "delete1", "records0 write", "hand2"}, passed},
 		{"processed again", []string{"read0 read1 fail", "read0 write", "read1 write", "hand2"}, passed},
 		{"unrelated failure", []string{"read0 write", "fail", "hand1"}, passed},
 		{"later handler", []string{"read0 fail", "finish1"}, passed},
@@ -221,6 +224,10 @@ func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
 						})
 					case "read":
 						check(c.Read(ctx, extension.ReadRequest{Topic: "t", Offset: offset, RecordsMax: 1}, func(extension.Page) error { return nil }))
+					case "earliest":
+						check(c.Read(ctx, extension.ReadRequest{Topic: "t", Offset: extension.Earliest}, func(extension.Page) error { return nil }))
+					case "delete":
+						must(c.Trim(ctx, "t", 0, offset))
 					case "subscribe":
 						takeFirst(c.Subscribe(ctx, "t", 0, offset))
 					case "records":
@@ -260,7 +267,10 @@ func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
 
 func takeFirst[T any](items iter.Seq2[T, error]) {
 	for _, err := range items {
-		check(err)
-		return
+		if !errors.Is(err, extension.ErrOutOfRange) {
+			check(err)
+			return
+		}
 	}
+	takeFirst(items) // the next loop of a subscription goes on after the deleted records
 }
