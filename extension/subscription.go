@@ -86,7 +86,7 @@ func (d Delivery) Cursor() Cursor {
 // The zero value is checked only if the offset is the last that the session has returned for the partition, as the Next
 // of a Read or the offset after a record of Subscribe, or if Committed has returned it. Such a read fails once, unless
 // the session itself has deleted the topic. Pass the Lineage if an offset outlives its session, or several readers of a
-// partition share one. A commit stores the epoch with the offset, and CommittedCursors returns both.
+// partition share one, where the error can repeat. A commit stores the epoch, and CommittedCursors returns it.
 //
 // Commit and Trim check an offset against the lineage with which the session has read it. If the session has read both
 // the replaced record and the new one, they take the offset for the old one until the group has moved on.

@@ -6,6 +6,13 @@ package gateway
 //
 // Committed returns offsets without a lineage too, so it marks them with the epoch that was stored. These marks are kept
 // for each group, so that a request for one group's offsets takes no protection away from another reader.
+//
+// A read names no group, so its error does not say which group has been told. A mark that several readers may have met
+// therefore stays until its group commits. That group may never commit, so three rules keep other readers moving:
+//
+//   - A reader whose page has ended at the offset gets past it once there have been as many errors as groups.
+//   - A reader that insists on the offset gets past it after reportsMax errors.
+//   - A group whose commit of the offset was rejected can commit it once a page of the new records has ended there.
 
 import (
 	"errors"
@@ -22,6 +29,9 @@ const marksMax = 1 << 14
 // committedMarksMax bounds the groups that have a mark in one partition.
 const committedMarksMax = 16
 
+// reportsMax bounds the errors that a committed mark causes. It leaves two for each group.
+const reportsMax = 2 * committedMarksMax
+
 type markKey struct {
 	topic     string
 	partition int32
@@ -37,7 +47,14 @@ type mark struct {
 type committedMark struct {
 	mark
 	group uint64
+	// reports counts the reads that have failed at the mark, and holders is the most groups that had it at such a read.
+	reports, holders int
+	// rejected is set once a commit of the offset has told the group itself that the records were replaced.
+	rejected bool
 }
+
+// at reports whether a cursor has the offset and the lineage of the mark.
+func (m mark) at(c extension.Cursor) bool { return m.offset == c.Offset && m.lineage == c.Lineage }
 
 // marks is safe for concurrent use. The zero value is empty.
 type marks struct {
@@ -71,8 +88,7 @@ func (s *session) mark(c extension.Cursor) {
 	}
 	makeRoom(m.last, key)
 	m.last[key] = mark{c.Offset, c.Lineage, s}
-	// The reader has got here through other records, so it must not be taken for one that resumes from the commit.
-	m.dropCommittedLocked(key, func(old committedMark) bool { return old.offset == c.Offset && old.lineage != c.Lineage })
+	m.dropCommittedLocked(key, func(old committedMark) bool { return old.rejected && old.offset == c.Offset && !old.at(c) })
 }
 
 // markCommitted replaces the marks of a group in a topic.
@@ -94,7 +110,7 @@ func (s *session) markCommitted(groupID, topic string, cursors []extension.Curso
 		if len(others) == committedMarksMax {
 			others = slices.Delete(others, 0, 1)
 		}
-		m.committed[key] = append(others, committedMark{mark{c.Offset, c.Lineage, s}, group})
+		m.committed[key] = append(others, committedMark{mark: mark{c.Offset, c.Lineage, s}, group: group})
 	}
 }
 
@@ -136,11 +152,14 @@ func (s *session) withLineage(cursors ...extension.Cursor) []extension.Cursor {
 			continue
 		}
 		key := markKey{c.Topic, c.Partition}
-		if last, exists := m.last[key]; exists && last.offset == c.Offset {
+		last, exists := m.last[key]
+		continues := exists && last.offset == c.Offset
+		if continues {
 			cursors[i].Lineage = last.lineage
 		}
 		for _, committed := range m.committed[key] {
-			if committed.precedes(c.Offset, cursors[i].Lineage) {
+			yields := continues && committed.reports > 0 && committed.reports >= committed.holders
+			if !yields && committed.precedes(c.Offset, cursors[i].Lineage) {
 				cursors[i].Lineage = committed.lineage
 			}
 		}
@@ -162,13 +181,10 @@ func (s *session) unmarkReported(err error, cursors ...extension.Cursor) error {
 		if key != (markKey{c.Topic, c.Partition}) {
 			continue
 		}
-		if last := m.last[key]; last.offset == c.Offset && last.lineage == c.Lineage {
+		if m.last[key].at(c) {
 			delete(m.last, key)
 		}
-		// Only one mark goes, because each group that has committed the offset has a reader to tell.
-		if i := slices.IndexFunc(m.committed[key], func(old committedMark) bool { return old.offset == c.Offset && old.lineage == c.Lineage }); i >= 0 {
-			m.committed[key] = slices.Delete(m.committed[key], i, i+1)
-		}
+		m.reportCommittedLocked(key, c)
 	}
 	for _, read := range m.histories[key] {
 		if slices.ContainsFunc(cursors, func(c extension.Cursor) bool { return c.Partition == key.partition && c.Lineage == read.lineage }) {
@@ -176,6 +192,22 @@ func (s *session) unmarkReported(err error, cursors ...extension.Cursor) error {
 		}
 	}
 	return err
+}
+
+// reportCommittedLocked notes that a read at c has failed. It drops a mark if only its group can have been the reader.
+func (m *marks) reportCommittedLocked(key markKey, c extension.Cursor) {
+	var met []*committedMark
+	for i := range m.committed[key] {
+		if committed := &m.committed[key][i]; committed.at(c) {
+			met = append(met, committed)
+		}
+	}
+	for _, committed := range met {
+		committed.reports++
+		committed.holders = max(committed.holders, len(met))
+	}
+	soleReader := len(met) == 1 && m.last[key].offset != c.Offset
+	m.dropCommittedLocked(key, func(old committedMark) bool { return old.at(c) && (soleReader || old.reports >= reportsMax) })
 }
 
 // unmarkTopic drops the session's marks in a topic that it has deleted, since it knows that the offsets start over.

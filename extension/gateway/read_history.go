@@ -253,11 +253,15 @@ func (s *session) noteAccepted(topicID, group string, claims []claim) {
 
 // noteRejected follows the finding that the records before a claim were replaced.
 func (s *session) noteRejected(group string, c claim) {
-	if c.source == nil {
-		return
-	}
-	m := s.marks()
+	m, key := s.marks(), markKey{c.Topic, c.Partition}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.histories[markKey{c.Topic, c.Partition}].reject(groupKey(group), c)
+	for i, committed := range m.committed[key] {
+		if committed.group == groupKey(group) && committed.offset == c.Offset {
+			m.committed[key][i].rejected = true
+		}
+	}
+	if c.source != nil {
+		m.histories[key].reject(groupKey(group), c)
+	}
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -103,7 +105,7 @@ func (e electionTest) cursorQuery(group string) string {
 func TestResumeFromACommitNoticesALaterTruncation(t *testing.T) {
 	t.Parallel()
 	e := startElectionTest(t)
-	// The leader's node has the records, so only the epoch makes it ask the leader before a commit.
+	// The leader's node has the records, so it takes the epochs from its own replica.
 	committer := e.cluster.Server(e.second).Log()
 	commit := func(log extension.Log, group string, offset int64) error {
 		return log.Commit(e.ctx, group, "t", extension.Position{Offset: offset})
@@ -178,6 +180,7 @@ func TestResumeFromACommitNoticesALaterTruncation(t *testing.T) {
 	e.committed(log, "within-page")
 	e.expectDivergence("the first of two groups", read(at))
 	e.expectDivergence("the second of two groups", read(at))
+	check(log.Commit(e.ctx, "cursor", "t", extension.Position{Offset: 1})) // drops the mark of that group
 
 	at = e.committed(log, "read")
 	e.expectDivergence("a repeated commit", commit(log, "read", at.Offset))
@@ -187,6 +190,7 @@ func TestResumeFromACommitNoticesALaterTruncation(t *testing.T) {
 	expectResume("read")
 
 	// A group recovers by reading from Resume and committing, even if it commits the same offset.
+	e.commitWithKafka("cursor", at.Offset, 1)
 	at = e.committed(log, "cursor")
 	failure, _ := errors.AsType[*extension.Error](read(must(log.CommittedCursors(e.ctx, "cursor", "t"))[0]))
 	e.committed(log, "cursor")
@@ -203,8 +207,10 @@ func TestResumeFromACommitNoticesALaterTruncation(t *testing.T) {
 	readUpToCommit := func() {
 		check(log.Read(e.ctx, extension.ReadRequest{Topic: "t", Offset: at.Offset - 1, RecordsMax: 1}, func(extension.Page) error { return nil }))
 	}
-	// A reader that gets to the offset through the new records is not taken for the group.
+	// A reader that gets to the offset through the new records is taken for the group only once.
 	at = e.committed(log, "unread")
+	readUpToCommit()
+	e.expectDivergence("a group overtaken by another reader", read(at))
 	readUpToCommit()
 	check(read(at))
 	// The group is still told if it starts after such a reader.
@@ -255,4 +261,102 @@ func TestResumeFromACommitPassesTrimsAndRestarts(t *testing.T) {
 	e.expectEpoch("g", 1) // that of the record, not that of the leader
 	must(e.log.Trim(e.ctx, "t", 0, 2))
 	resume("in an empty log")
+}
+
+func TestCommitDoesNotDependOnTheLeader(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
+	log := cluster.Server(1).Log()
+	check(log.CreateTopic(ctx, "solo", extension.TopicConfig{Partitions: 3, ReplicationFactor: 1}))
+	check(log.CreateTopic(ctx, "t", extension.TopicConfig{Partitions: 3, ReplicationFactor: 3}))
+	must(log.Committed(ctx, "g", "t")) // creates the offsets topic
+	// The node that crashes is neither the coordinator nor the committer.
+	coordinator := int(must(log.Partitions(ctx, "__consumer_offsets"))[0].Leader)
+	crashed := coordinator%3 + 1
+	s := cluster.Server(coordinator)
+	e := electionTest{fixture: &fixture{TB: t, ctx: ctx, server: s, log: s.Log()}}
+	ledByCrashed := map[string]int32{}
+	for _, topic := range []string{"solo", "t"} {
+		await(ctx, func() bool { partitions, _ := e.log.Partitions(ctx, topic); return len(partitions) > 0 })
+		partition := slices.IndexFunc(must(e.log.Partitions(ctx, topic)), func(p extension.Partition) bool { return int(p.Leader) == crashed })
+		ledByCrashed[topic] = int32(partition)
+		for range 2 { // the second append takes the high watermark of the first to the followers
+			must(e.log.Append(ctx, topic, int32(partition), values("a")...))
+		}
+	}
+	commit := func(topic string, timeout time.Duration, wantEpoch int32) time.Duration {
+		t.Helper()
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		if err := e.log.Commit(limited, "g", topic, extension.Position{Partition: ledByCrashed[topic], Offset: 1}); err != nil {
+			t.Errorf("commit in %s: %v", topic, err)
+			return 0
+		}
+		elapsed := time.Since(began)
+		if got := must(e.log.CommittedCursors(ctx, "g", topic))[0].Lineage.Epoch; got != wantEpoch {
+			t.Errorf("the commit in %s has lineage epoch %d, want %d", topic, got, wantEpoch)
+		}
+		return elapsed
+	}
+	cluster.Crash(crashed)
+	commit("t", 2*time.Second, 1)    // from the follower's replica
+	commit("solo", 4*time.Second, 0) // the lookup leaves time for the coordinator
+	await(ctx, func() bool { return must(e.log.Partitions(ctx, "solo"))[ledByCrashed["solo"]].Leader < 0 })
+	if elapsed := commit("solo", patience, 0); elapsed >= 4*time.Second {
+		t.Errorf("a commit waits %v for a partition without a leader", elapsed)
+	}
+}
+
+func TestGroupsThatShareASessionAreEachTold(t *testing.T) {
+	t.Parallel()
+	e := startElectionTest(t)
+	e.replaceLostRecord()
+	log := e.cluster.Server(e.first).Log()
+	at := extension.Cursor{Topic: "t", Offset: 2}
+	read := func() error { _, err := e.read(log, at); return err }
+	commit := func(group string, offset int64) error {
+		return log.Commit(e.ctx, group, "t", extension.Position{Offset: offset})
+	}
+	readUpToCommit := func() {
+		check(log.Read(e.ctx, extension.ReadRequest{Topic: "t", Offset: 1, RecordsMax: 1}, func(extension.Page) error { return nil }))
+	}
+	start := func() {
+		must(e.read(log, extension.Cursor{})) // the last page ends elsewhere
+		for _, group := range []string{"a", "b"} {
+			e.commitWithKafka(group, at.Offset, 1)
+			e.committed(log, group)
+		}
+		e.expectDivergence("group b", read())
+	}
+
+	start()
+	check(commit("b", 4))
+	e.expectDivergence("group a after b has committed", read())
+	check(read())
+
+	start()
+	readUpToCommit()
+	e.expectDivergence("group a after a page of b has ended at the offset", read())
+
+	// Group b reads record by record, and group a does nothing meanwhile.
+	start()
+	readUpToCommit()
+	e.expectDivergence("the first commit of group b", commit("b", at.Offset))
+	readUpToCommit()
+	check(commit("b", at.Offset))
+	e.expectDivergence("the read that may be that of group a", read())
+	readUpToCommit()
+	check(read())
+	e.expectDivergence("group a after b has passed", read())
+
+	// A reader insists on the offset, and no group commits.
+	start()
+	for attempt := 0; read() != nil; attempt++ {
+		if attempt == 100 {
+			t.Fatal("the reader is stuck")
+		}
+	}
 }
