@@ -40,7 +40,7 @@ func (c *Client) AppendBatch(ctx context.Context, topic string, partition int32,
 	writes := []Write{{Topic: topic, Partition: partition, Records: records, OneBatch: true}}
 	c.pipeline.conn.AppendAll(ctx, writes)
 	if writes[0].Err == nil {
-		c.pipeline.failures.stored(topic, records, nil)
+		c.pipeline.appended(topic, records)
 	}
 	return writes[0].Stored, writes[0].Err
 }

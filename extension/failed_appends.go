@@ -82,9 +82,10 @@ func (u *unstoredWrites) forget() { u.forgotten, u.failedAt = u.latest(), nil }
 type failedAppends struct {
 	arrived, finished atomic.Uint64 // requests
 	current           atomic.Pointer[appendFailure]
-	mu                sync.Mutex // guards unstored, held, changes of current, and the fields of all failures
+	mu                sync.Mutex // guards unstored, held, retries, changes of current, and the fields of all failures
 	unstored          unstoredWrites
 	held              heldInputs
+	retries           []*requestReads // have stored something while input was held, oldest first
 }
 
 // origin describes a goroutine that was started with Go.
@@ -142,6 +143,7 @@ func (a *failedAppends) ended(writes []Write, request uint64) {
 		if writes[i].Err != nil {
 			a.failed(&writes[i], request)
 		}
+		a.countAppends(writes[i].reads, -1)
 	}
 }
 
@@ -173,7 +175,8 @@ func (a *failedAppends) stored(topic string, records []Record, reads *requestRea
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.unstored.failedAt, key)
-	a.held.release(key, reads)
+	a.held.releaseWrite(key)
+	a.noteRetry(reads)
 	f := a.current.Load()
 	if f == nil || f.writes[key] == 0 {
 		return
@@ -189,6 +192,7 @@ func (a *failedAppends) stored(topic string, records []Record, reads *requestRea
 func (a *failedAppends) report(steps []step, results []Write) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.settleRetries()
 	f := a.current.Load()
 	if f != nil && a.open() == nil && len(a.held) == 0 && slices.ContainsFunc(steps, func(s step) bool { return s.request > f.last }) &&
 		(len(a.unstored.failedAt) == 0 || time.Since(f.at) > repeatTime) {
@@ -257,15 +261,8 @@ func (a *failedAppends) blocksProgress(ctx context.Context, inHandler func() boo
 	if o != nil && o.failure != nil && o.failure.unstored > 0 {
 		return refusal(o.failure.err)
 	}
-	var informed time.Time
-	if o != nil {
-		informed = o.informed
-	}
-	if err := a.held.blocking(cursors, informed); err != nil && !inHandler() {
-		return refusal(err)
-	}
 	if f == nil || f.unstored == 0 || o != nil && o.request < f.first {
-		return nil
+		return a.heldBack(o, inHandler, cursors)
 	}
 	return refusal(f.err)
 }

@@ -5,7 +5,8 @@ package extension
 // connection therefore holds the offsets that the request has read: such a goroutine cannot commit or trim past them.
 //
 // A hold does not expire, because every later position covers its records too. It ends when the same records have been
-// stored, or as far as a later request has read the offsets again and its append has succeeded.
+// stored, or as far as a later request has committed the offsets in the handler, or has read them again and stored
+// something. Such a retry counts once the request and all of its appends have ended, since any of them may fail again.
 // A failed append of a request that has read nothing holds nothing, so it ends no subscription.
 
 import (
@@ -31,10 +32,11 @@ func (r offsetRange) covers(other offsetRange) bool {
 	return r.first <= other.first && other.end <= r.end
 }
 
-// requestReads is what the handler has read in one request. failedAppends.mu guards ranges.
+// requestReads is what the handler has read in one request. failedAppends.mu guards all fields but request.
 type requestReads struct {
-	request uint64
-	ranges  map[partitionKey]offsetRange
+	request   uint64
+	ranges    map[partitionKey]offsetRange
+	appending int // its calls of AppendThen that have yet to end
 }
 
 // heldInput is what the request of a failed append has read from one partition.
@@ -69,24 +71,26 @@ func (h *heldInputs) add(w *Write, key uint64, at time.Time) {
 	}
 }
 
-// release follows a successful write with that fingerprint. reads is nil unless its request has read records.
-func (h *heldInputs) release(key uint64, reads *requestReads) {
+// releaseRange ends the holds of a partition from before a request, as far as offsets continues their start.
+func (h *heldInputs) releaseRange(partition partitionKey, offsets offsetRange, request uint64) {
 	for i := range *h {
 		hold := &(*h)[i]
-		if reads == nil || reads.request <= hold.reads.request {
-			continue
-		}
-		if again, read := reads.ranges[hold.partitionKey]; read && again.first <= hold.first {
-			hold.first = max(hold.first, again.end)
+		if hold.partitionKey == partition && hold.reads.request < request && offsets.first <= hold.first {
+			hold.first = max(hold.first, offsets.end)
 		}
 	}
+	*h = slices.DeleteFunc(*h, func(hold heldInput) bool { return hold.first >= hold.end })
+}
+
+// releaseWrite follows a successful write with that fingerprint.
+func (h *heldInputs) releaseWrite(key uint64) {
 	// Requests may have made equal records from different input, and one success makes up for only one such input.
 	var repeated *requestReads
 	if i := slices.IndexFunc(*h, func(hold heldInput) bool { return hold.write == key }); i >= 0 {
 		repeated = (*h)[i].reads
 	}
 	*h = slices.DeleteFunc(*h, func(hold heldInput) bool {
-		return hold.first >= hold.end || hold.write == key && repeated.ranges[hold.partitionKey].covers(hold.offsetRange)
+		return hold.write == key && repeated.ranges[hold.partitionKey].covers(hold.offsetRange)
 	})
 }
 
@@ -101,6 +105,65 @@ func (h heldInputs) blocking(cursors []Cursor, informed time.Time) error {
 		}
 	}
 	return nil
+}
+
+// noteRetry follows a successful append of a request, whose reads may be nil. REQUIRES: mu is held.
+func (a *failedAppends) noteRetry(reads *requestReads) {
+	a.settleRetries()
+	if reads != nil && len(a.held) > 0 && !slices.Contains(a.retries, reads) {
+		a.retries = append(a.retries, reads)
+	}
+}
+
+// settleRetries releases the input of the retries that have ended. One that has failed again has its own holds by then.
+// REQUIRES: mu is held.
+func (a *failedAppends) settleRetries() {
+	for len(a.retries) > 0 && a.retries[0].appending == 0 && a.retries[0].request <= a.finished.Load() {
+		for partition, offsets := range a.retries[0].ranges {
+			a.held.releaseRange(partition, offsets, a.retries[0].request)
+		}
+		a.retries = slices.Delete(a.retries, 0, 1)
+	}
+}
+
+// countAppends changes the number of unfinished appends of a request, whose reads may be nil.
+func (a *failedAppends) countAppends(reads *requestReads, change int) {
+	if reads != nil {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		reads.appending += change
+	}
+}
+
+// heldBack returns why the caller must not commit or trim to cursors, or nil. The handler may, and thereby ends the holds.
+// REQUIRES: mu is held, and no failure blocks the handler.
+func (a *failedAppends) heldBack(o *origin, inHandler func() bool, cursors []Cursor) error {
+	a.settleRetries()
+	var informed time.Time
+	if o != nil {
+		informed = o.informed
+	}
+	cause := a.held.blocking(cursors, informed)
+	if cause == nil {
+		return nil
+	}
+	if !inHandler() {
+		message := "an AppendThen failed after its request had read earlier records of this partition; read those again and store their output, or commit in the handler: "
+		return &Error{Code: ErrUnavailable, Message: message + cause.Error(), Record: -1}
+	}
+	for _, c := range cursors {
+		a.held.releaseRange(partitionKey{c.Topic, c.Partition}, offsetRange{0, c.Offset}, a.finished.Load()+1)
+	}
+	return nil
+}
+
+// appended follows a successful write that its caller has waited for.
+func (p *pipeline) appended(topic string, records []Record) {
+	var reads *requestReads
+	if p.failures.current.Load() != nil && p.inHandler() {
+		reads = p.currentReads()
+	}
+	p.failures.stored(topic, records, reads)
 }
 
 // handlerReads reports whether a read with ctx is the handler's. Most other goroutines are spared the slow check.

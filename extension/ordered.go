@@ -89,7 +89,7 @@ func (s orderedSession) Append(ctx context.Context, topic string, partition int3
 	s.pipeline.storeNow()
 	stored, err := s.Session.Append(ctx, topic, partition, records...)
 	if err == nil {
-		s.pipeline.failures.stored(topic, records, nil)
+		s.pipeline.appended(topic, records)
 	}
 	return stored, err
 }

@@ -162,6 +162,7 @@ func (p *pipeline) appendThen(w Write, then func(*bufio.Writer, []Position, erro
 		bytes += len(w.Records[i].Key) + len(w.Records[i].Value)
 	}
 	w.reads = p.currentReads()
+	p.failures.countAppends(w.reads, 1)
 	p.mu.Lock()
 	if len(p.collected) == 0 {
 		p.collector = p.request()

@@ -183,6 +183,11 @@ func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
 		{"read again without a write", []string{"read0 fail", "read0", "hand1"}, blocked},
 		{"partly processed again", []string{"read0 read1 fail", "read0 write", "hand2"}, blocked},
 		{"one retry of two equal writes", []string{"read0 fail", "read1 fail", "retry", "hand2"}, blocked},
+		{"retry that has not ended", []string{"read0 read1 fail", "read0 read1 write hand2"}, blocked},
+		{"retry that fails again", []string{"read0 read1 fail", "read0 read1 write flush fail", "hand2"}, blocked},
+		{"partly committed by the handler", []string{"read0 read1 fail", "finish1", "hand2"}, blocked},
+		{"committed by the handler", []string{"read0 fail", "finish1", "hand2"}, passed},
+		{"processed again with Append", []string{"read0 fail", "read0 append", "hand1"}, passed},
 		{"up to the input", []string{"read1 fail", "hand1"}, passed},
 		{"after a retry", []string{"read0 fail", "retry", "hand1"}, passed},
 		{"two retries of two equal writes", []string{"read0 fail", "read1 fail", "retry", "write", "retry", "hand2"}, passed},
@@ -226,8 +231,8 @@ func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
 						check(c.Read(ctx, extension.ReadRequest{Topic: "t", Offset: offset, RecordsMax: 1}, func(extension.Page) error { return nil }))
 					case "earliest":
 						check(c.Read(ctx, extension.ReadRequest{Topic: "t", Offset: extension.Earliest}, func(extension.Page) error { return nil }))
-					case "delete":
-						must(c.Trim(ctx, "t", 0, offset))
+					case "append":
+						must(c.Append(ctx, "other", 0, extension.Record{Value: []byte("another output")}))
 					case "subscribe":
 						takeFirst(c.Subscribe(ctx, "t", 0, offset))
 					case "records":
@@ -255,6 +260,10 @@ func TestBackgroundCommitKeepsTheInputOfAFailedAppend(t *testing.T) {
 			responses := bufio.NewReader(conn)
 			var got string
 			for _, request := range append([]string{"committer"}, c.requests...) {
+				if request == "delete1" {
+					must(f.log.Trim(f.ctx, "t", 0, 1))
+					continue
+				}
 				must(fmt.Fprintln(conn, request))
 				got = must(responses.ReadString('\n'))
 			}
