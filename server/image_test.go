@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -60,7 +61,10 @@ func describeImage(t *testing.T, root, environment string) string {
 	mustSucceed(t, err)
 	listeners, advertised := r.describeListeners()
 	text := fmt.Sprintf("dir=%s listeners=%s advertised=%s %v\n", c.DataDir, listeners, advertised, c.Broker)
-	warnings := c.Warnings(t.Context())
+	// The host names are made up, so their lookups must not depend on this machine's DNS servers.
+	withoutLookups, cancel := context.WithCancel(t.Context())
+	cancel()
+	warnings := c.Warnings(withoutLookups)
 	for _, w := range warnings {
 		text += fmt.Sprintf("%s: %s; %s\n", w.Setting, w.Problem, w.Remedy)
 	}
