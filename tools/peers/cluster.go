@@ -120,17 +120,32 @@ func (c *cluster) interrupt(ctx context.Context, node int, signal syscall.Signal
 	if err := syscall.Kill(pid, signal); err != nil {
 		return err
 	}
-	err := meanwhile()
 	if signal == syscall.SIGSTOP {
+		err := awaitStopped(ctx, pid)
+		if err == nil {
+			err = meanwhile()
+		}
 		c.interrupted.Store(0)
 		return errors.Join(err, syscall.Kill(pid, syscall.SIGCONT))
 	}
-	return cmp.Or(err, lab.Retry(ctx, func(context.Context) error {
+	return cmp.Or(meanwhile(), lab.Retry(ctx, func(context.Context) error {
 		if syscall.Kill(pid, 0) == nil {
 			return fmt.Errorf("process %d has not exited", pid)
 		}
 		return c.launch(node, c.log)
 	}))
+}
+
+// awaitStopped waits for SIGSTOP to take effect, because a node serves requests until one of its threads handles the
+// signal. It reads /proc, since the nodes of a Ringlog cluster are not children of this process.
+func awaitStopped(ctx context.Context, pid int) error {
+	for ctx.Err() == nil {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		if err != nil || bytes.Contains(status, []byte("State:\tT")) {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 func (c *cluster) withClient(use func(*kgo.Client) error, options ...kgo.Opt) error {
