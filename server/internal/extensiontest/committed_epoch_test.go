@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -358,5 +360,61 @@ func TestGroupsThatShareASessionAreEachTold(t *testing.T) {
 		if attempt == 100 {
 			t.Fatal("the reader is stuck")
 		}
+	}
+}
+
+// An elected node knows that it leads a moment before its logs do. Requests start all through the election to meet it.
+func TestCommitsAndReadsDuringAnElectionHaveTheEpoch(t *testing.T) {
+	t.Parallel()
+	const partitions, rounds = 30, 200
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
+	log := cluster.Server(1).Log()
+	check(log.CreateTopic(ctx, "t", extension.TopicConfig{Partitions: partitions, ReplicationFactor: 3}))
+	must(log.Committed(ctx, "g", "t")) // creates the offsets topic
+	coordinator := int(must(log.Partitions(ctx, "__consumer_offsets"))[0].Leader)
+	crashed := coordinator%3 + 1
+	var positions []extension.Position
+	for index, p := range must(log.Partitions(ctx, "t")) {
+		if int(p.Leader) == crashed {
+			positions = append(positions, extension.Position{Partition: int32(index), Offset: 1})
+			for range 2 { // the second append takes the high watermark of the first to the followers
+				must(log.Append(ctx, "t", int32(index), values("a")...))
+			}
+		}
+	}
+	log = cluster.Server(coordinator).Log()
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	cluster.Crash(crashed)
+	pace := time.NewTicker(200 * time.Microsecond)
+	defer pace.Stop()
+	for i := range rounds {
+		<-pace.C
+		requests.Go(func() {
+			end := extension.ReadRequest{Topic: "t", Partition: positions[i%len(positions)].Partition, Offset: extension.Latest}
+			err := log.Read(ctx, end, func(page extension.Page) error {
+				if page.Lineage.Epoch != 1 {
+					t.Errorf("the end of partition %d has lineage epoch %d, want 1", page.Partition, page.Lineage.Epoch)
+				}
+				return nil
+			})
+			if err != nil {
+				t.Errorf("read of partition %d: %v", end.Partition, err)
+			}
+		})
+		requests.Go(func() {
+			group := fmt.Sprint("g", i)
+			if err := log.Commit(ctx, group, "t", positions...); err != nil {
+				t.Errorf("commit of %s: %v", group, err)
+				return
+			}
+			for _, cursor := range must(log.CommittedCursors(ctx, group, "t")) {
+				if cursor.Offset == 1 && cursor.Lineage.Epoch != 1 {
+					t.Errorf("%s has lineage epoch %d in partition %d, want 1", group, cursor.Lineage.Epoch, cursor.Partition)
+				}
+			}
+		})
 	}
 }
