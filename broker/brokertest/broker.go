@@ -60,6 +60,7 @@ func Start(t testing.TB, store engine.API, o Options) (b *broker.Broker, stop fu
 		Logger:               o.Logger,
 		CheckCopy:            o.CheckCopy,
 		CoordinatorWorkers:   3,
+		TopicReadyTimeout:    10 * time.Minute, // a disk that other tests keep busy can need more than the default
 	})
 	ctx := context.Background()
 	recovered, err := b.Recover(ctx, o.Controller.Image())

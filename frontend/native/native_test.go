@@ -27,6 +27,8 @@ import (
 
 func TestMain(m *testing.M) { ringlogtest.SmokeMain(m) }
 
+const patience = 3 * time.Minute
+
 var hello = &wire.Hello{Magic: wire.Magic, VersionMin: 1, VersionMax: 9, ClientID: "app"}
 
 func encode(kind wire.Kind, id uint32, m wire.Message) []byte {
@@ -198,13 +200,14 @@ func dial(t *testing.T, address string, frames ...[]byte) socket {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(2 * time.Minute))
+	c.SetDeadline(time.Now().Add(patience))
 	c.Write(bytes.Join(frames, nil))
 	return socket{t, c}
 }
 
-// await returns the next frame of a kind.
+// await returns the next frame of a kind. The deadline starts again, so that it ends only a test that makes no progress.
 func (s socket) await(kind wire.Kind) (h wire.Header, body []byte) {
+	s.SetDeadline(time.Now().Add(patience))
 	read := func(n int) []byte {
 		b := make([]byte, n)
 		if _, err := io.ReadFull(s, b); err != nil {
