@@ -103,17 +103,20 @@ examples-quick: programs ## without SQLite, and without the two examples that Te
 
 # ---- The second half of the gate, which .ci/run adds ----
 
-.PHONY: check-rest processes vet console-types plain-quick race-packages race-selected race-frontends
+.PHONY: check-rest many-brokers processes vet console-types plain-quick race-packages race-selected race-frontends
 
 REST_REPORT = $(PROGRAMS)/check-rest.report
 
-# The other steps run in turn beside the process tests. Each job tests fewer packages at once than `make check`, because
-# dozens of brokers on two cores miss their timeouts.
+# Dozens of brokers on two cores miss their timeouts. So the steps that launch many of them take turns in one job, the
+# other steps run beside it, and each tests fewer packages at once than `make check`.
 check-rest: programs ## after `make check`, whose report it continues
 	cp "$(REPORT)" "$(REST_REPORT)"
 	@$(MAKE) --no-print-directory --keep-going --jobs=2 JOBS=3 REPORT="$(REST_REPORT)" \
-	  processes vet plain-quick race-packages race-selected race-frontends; \
+	  many-brokers vet plain-quick race-packages race-selected; \
 	  status=$$?; $(TESTREPORT) "$(REST_REPORT)"; exit $$status
+
+many-brokers: programs
+	@$(MAKE) --no-print-directory processes; status=$$?; $(MAKE) --no-print-directory race-frontends && exit $$status
 
 processes: programs ## the process tests that the last `make check` skipped
 	$(STEP) $(GOTEST) -count=1 $$($(TESTREPORT) -process-tests "$(REPORT)")
