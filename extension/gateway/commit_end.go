@@ -90,18 +90,10 @@ func (g *Gateway) localEpochBefore(ctx context.Context, topic *broker.Topic, par
 	}
 	state := &topic.Partitions[partition]
 	if state.Leader == g.Broker.NodeID() { // this includes a standalone broker, whose logs publish no state
-		// This fails from an election until the log has taken its role. The log then answers as a follower's does.
-		if epoch := g.epochBefore(ctx, &broker.FetchPart{Topic: topic, Partition: partition, Offset: offset, Start: local.Start}); epoch > 0 {
-			return epoch
-		}
+		return g.epochBefore(ctx, &broker.FetchPart{Topic: topic, Partition: partition, Offset: offset, Start: local.Start})
 	}
 	if !slices.Contains(state.ISR, g.Broker.NodeID()) {
 		return 0
 	}
-	for _, epoch := range slices.Backward(topic.LocalLog(partition).State().Epochs) {
-		if epoch.Start < offset {
-			return epoch.Epoch + 1
-		}
-	}
-	return 0
+	return g.replicaEpochBefore(topic, partition, offset)
 }

@@ -7,6 +7,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"ringlog/broker"
 	"ringlog/extension"
@@ -67,8 +68,8 @@ func (g *Gateway) epochBefore(ctx context.Context, part *broker.FetchPart) int32
 	epoch := part.Topic.Partitions[part.Partition].LeaderEpoch
 	for epoch > 0 {
 		earlier, end, err := g.Broker.EpochEnd(ctx, part.Topic, part.Partition, broker.LeaderEpochAny, epoch-1)
-		if err != nil {
-			return 0
+		if err != nil { // for example, the node has been elected, but its log has not taken the role yet
+			return g.replicaEpochBefore(part.Topic, part.Partition, part.Offset)
 		}
 		if end < part.Offset {
 			break
@@ -76,4 +77,20 @@ func (g *Gateway) epochBefore(ctx context.Context, part *broker.FetchPart) int32
 		epoch = earlier
 	}
 	return epoch + 1
+}
+
+// replicaEpochBefore returns the extension.Lineage.Epoch of an offset in this node's replica, whatever its role. It
+// returns 0 if the replica lacks the record before the offset, and on a standalone broker, whose logs publish no state.
+func (g *Gateway) replicaEpochBefore(topic *broker.Topic, partition int32, offset int64) int32 {
+	log := topic.LocalLog(partition)
+	if log == nil || !g.Broker.Image().Clustered() {
+		return 0
+	}
+	state := log.State()
+	for _, epoch := range slices.Backward(state.Epochs) {
+		if epoch.Start < offset && offset <= state.Next {
+			return epoch.Epoch + 1
+		}
+	}
+	return 0
 }

@@ -393,7 +393,7 @@ func TestCommitsAndReadsDuringAnElectionHaveTheEpoch(t *testing.T) {
 	for i := range rounds {
 		<-pace.C
 		requests.Go(func() {
-			end := extension.ReadRequest{Topic: "t", Partition: positions[i%len(positions)].Partition, Offset: extension.Latest}
+			end := extension.ReadRequest{Topic: "t", Partition: positions[i/2%len(positions)].Partition, Offset: []int64{2, extension.Latest}[i%2]}
 			err := log.Read(ctx, end, func(page extension.Page) error {
 				if page.Lineage.Epoch != 1 {
 					t.Errorf("the end of partition %d has lineage epoch %d, want 1", page.Partition, page.Lineage.Epoch)
