@@ -87,7 +87,7 @@ func TestPerfRunRejectsContradictoryFlags(t *testing.T) {
 }
 
 // removeDelays rewrites a worker's report as if its host had never been busy. No lead prevents such delays, and
-// `perf merge` rejects them.
+// `perf merge` has a fixed limit for them. The limit here grows with the warm-up, and so with each attempt.
 func removeDelays(t *testing.T, path string) error {
 	report, err := lab.ReadReport(path)
 	if err != nil {
@@ -100,6 +100,9 @@ func removeDelays(t *testing.T, path string) error {
 	due := r.Worker.StartAt.Add(r.Workload.WarmUp.Duration)
 	if early := due.Sub(r.Started); early > 100*time.Millisecond {
 		t.Errorf("%s began to measure %v early", path, early)
+	}
+	if delay := max(r.Started.Sub(due).Seconds(), r.Seconds-r.Workload.Duration.Seconds()); delay > r.Workload.WarmUp.Seconds()/2 {
+		return fmt.Errorf("%s began or ended %.2f s late", path, delay)
 	}
 	r.Started, r.Seconds = due, r.Workload.Duration.Seconds()
 	var text bytes.Buffer
