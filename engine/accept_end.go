@@ -81,6 +81,11 @@ func (l *Log) checkLastBatch(j *job) error {
 	if l.usable() != nil || end <= l.start || l.flushed.offset < end || l.corruptRangeAt(end-1) != nil {
 		return l.usable()
 	}
+	for _, d := range l.memory.corruptRanges { // runBelow skips them, and recall may not have quarantined them yet
+		if err := l.retry(j, func() error { return l.lookAgain(j, d) }); err != nil && !errors.Is(err, ErrCorrupt) {
+			return err
+		}
+	}
 	f := l.segments[l.segmentAt(end-1)]
 	_, reason, err := l.runBelow(j, f, end)
 	if err != nil || reason == nil {

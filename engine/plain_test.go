@@ -193,3 +193,31 @@ func TestRebuiltManifestStartsAfterFreedRecords(t *testing.T) {
 		t.Errorf("the log starts at %d, and its first record is at %d", l.start, want[0].BaseOffset())
 	}
 }
+
+// After a restart, only the manifest knows a corrupt range until a background job has read it again.
+func TestAcceptEndRemovesACorruptEndThatIsOnlyRemembered(t *testing.T) {
+	r, d := plainRig(t, 1<<20)
+	all := r.fill(3, 1000)
+	d = r.rest(d)
+	last, position := all[2].BaseOffset(), int64(len(all[0])+len(all[1]))
+	if err := d.Corrupt(r.path(segment.FileName(0, segment.LogSuffix)), position+300, 0x04); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.step.onLog(t.Context(), r.id, func(j *job, l *Log) error { return l.checkLastBatch(j) }); err != nil {
+		t.Fatal(err)
+	}
+	if defects, err := r.step.Narrow(t.Context(), r.id, true); err != nil || len(defects) != 1 { // seals the segment
+		t.Fatalf("defects %+v: %v", defects, err)
+	}
+	r.log.memory.corruptRanges, r.log.corruptRanges = r.log.corruptRangesFound(), nil
+	r.log.noteCorruptRanges()
+
+	l, err := r.step.AcceptEnd(t.Context(), LogSpec{ID: r.id, Config: r.config, Replica: new(aloneReplica), Plain: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if end := l.Frontiers().Next; end != last {
+		t.Fatalf("the log ends at %d, and its corrupt batch begins at %d", end, last)
+	}
+	r.expect(all[:2], r.readAll(0))
+}
