@@ -68,8 +68,9 @@ type fetchCall struct {
 	inSession     fetchSession
 	clientID      string
 	receivedAt    time.Duration
-	undecoded     bool // it waits for its turn in waiting
-	waiting       waiting
+	undecoded     bool    // it waits for its turn in waiting
+	waiting       waiting // belongs to the session until take returns true
+	decodingBytes int64   // the memory that it takes to decode waiting; 0 unless undecoded
 	holding       admission.Holding
 	pause         time.Duration // before an answer without records: it could not wait for them
 	turn          frontend.Turn
@@ -100,6 +101,7 @@ func receiveFetch(s *session, r *request) error {
 	c.fetch = s.protocol.broker.NewFetch()
 	c.fetch.Done, c.fetch.SkipRemoved = c.done, true
 	if c.undecoded = len(r.body)*fetchFactor > smallRequestBytes || s.conn.Pending() > 0; c.undecoded {
+		c.decodingBytes = int64(len(r.body)) * fetchFactor
 		s.waiting.add(&c.waiting, r)
 		s.hurry()
 	} else {
@@ -230,7 +232,7 @@ func (c *fetchCall) onTurn() {
 	}
 	// The caller may be the connection's writer or its event loop, which nothing else keeps from taking the process along.
 	defer c.session.contain(int16(kmsg.Fetch), c.version)
-	if c.undecoded && int64(len(c.waiting.body))*fetchFactor > smallRequestBytes {
+	if c.decodingBytes > smallRequestBytes {
 		go c.startLarge() // may wait for memory, and the connection's writer must not
 		return
 	}
@@ -260,7 +262,7 @@ func (c *fetchCall) startLarge() {
 		}
 	}()
 	defer c.session.contain(int16(kmsg.Fetch), c.version)
-	body := int64(len(c.waiting.body)) * fetchFactor // 0 when it is decoded
+	body := c.decodingBytes
 	if body > 0 && memory.Take(ctx, &c.holding, body) != nil || !c.decodeWaiting() {
 		return
 	}
@@ -289,7 +291,7 @@ func (c *fetchCall) decodeWaiting() bool {
 	if !s.waiting.take(&c.waiting) {
 		return false
 	}
-	c.undecoded = false
+	c.undecoded, c.decodingBytes = false, 0
 	defer s.waiting.release(&c.waiting)
 	if err := c.decode(c.waiting.body); err != nil {
 		r := request{requestHeader: requestHeader{key: int16(kmsg.Fetch), version: c.version}, body: c.waiting.body}

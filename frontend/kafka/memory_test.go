@@ -329,3 +329,31 @@ func TestAnswersTakeWhatTheyWaitFor(t *testing.T) {
 		}
 	}
 }
+
+// A connection can end just as a waiting request gets its turn. The race detector checks that only one side touches the request.
+func TestAConnectionEndsAsARequestGetsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, Options{})
+		topic := brokertest.CreateTopic(t, s.broker, "orders", 1, nil)
+		wide := fetchRequest(12, "orders", topic.ID, 0)
+		wide.Topics[0].Partitions = slices.Repeat(wide.Topics[0].Partitions, copiedBytesMax/16) // waits in its frame, then for memory
+		for _, request := range []kmsg.Request{
+			fetchRequest(12, "orders", topic.ID, 0), wide, at(9, kmsg.NewPtrMetadataRequest()), at(4, kmsg.NewPtrLeaveGroupRequest()),
+		} {
+			for yields := range 4 {
+				c := newClient(t, s.protocol)
+				earlier := c.Turn(nil)
+				c.send(request)
+				earlier.Complete(frontend.Reply{})
+				for range yields {
+					runtime.Gosched()
+				}
+				c.session.Closed(net.ErrClosed)
+				synctest.Wait()
+				if held := c.pool.InUseBytes(); held != 0 {
+					t.Errorf("%T keeps %d bytes of frames", request, held)
+				}
+			}
+		}
+	})
+}
