@@ -7,6 +7,10 @@ package kafka
 // The broker cannot tell whether it is cut off or the last one running, so it still serves new connections, and keeps
 // those whose last fetch or produce was recent and useful. It closes one only in place of a request that clients repeat. Earlier
 // requests get their responses, and later ones are not executed.
+//
+// A disconnect alone may not move a producer of Java or kafka-python: it reconnects to retry its records, and then prefers that
+// connection for metadata too. After a rejected Produce, it is told that this broker's replicated partitions have no leader.
+// Other clients are not, because kafkajs and sarama would spend their retries on asking this broker again.
 
 import (
 	"errors"
@@ -204,6 +208,12 @@ func (t *cutOffTimer) expired(cutOff bool, key kmsg.Key, client *software, now t
 		stuck = true
 	}
 	return stuck && now >= t.closeAt && !t.working.Load()
+}
+
+// hidesLeadership reports whether a cut-off broker tells this connection that its replicated partitions have no leader.
+// The consumers of these clients have their own connections, so they still read from the last running broker.
+func (t *cutOffTimer) hidesLeadership(client *software) bool {
+	return t.rejected.Load() && client != nil && (client.name == "apache-kafka-java" || client.name == "kafka-python")
 }
 
 // lastFetch returns the outcome of the last Fetch, with fetchMixed resolved to fetchBacklog or fetchStale.

@@ -65,6 +65,7 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 		answer.AuthorizedOperations = clusterOperations
 	}
 	m := metadataAnswer{call: c, asked: asked, image: image}
+	m.cutOff = c.session.cutOff.hidesLeadership(c.session.software.Load()) && c.session.protocol.broker.CutOff()
 	asked.UnknownTags.Each(func(tag uint32, _ []byte) { m.withReplication = m.withReplication || tag == adminwire.DisputeTag })
 	if asked.Topics == nil || asked.Version == 0 && len(asked.Topics) == 0 {
 		answer.Topics = make([]kmsg.MetadataResponseTopic, 0, image.TopicCount())
@@ -124,6 +125,8 @@ type metadataAnswer struct {
 	image *meta.Image
 	// withReplication says that the request has adminwire.DisputeTag.
 	withReplication bool
+	// cutOff reports no leader for the replicated partitions that this broker leads; see cut_off.go.
+	cutOff bool
 }
 
 // find answers one topic that was asked for, by id if there is one.
@@ -183,6 +186,9 @@ func (m *metadataAnswer) describe(topic *meta.Topic) kmsg.MetadataResponseTopic 
 		to.Partition, to.LeaderEpoch = from.ID, from.LeaderEpoch
 		to.Replicas, to.ISR = from.Replicas, from.ISR
 		to.Leader, to.OfflineReplicas, to.ErrorCode = reachable(m.image, from)
+		if m.cutOff && to.Leader == m.call.session.protocol.broker.NodeID() && len(from.ISR) > 1 {
+			to.Leader, to.ErrorCode = meta.NoLeader, kerr.LeaderNotAvailable.Code
+		}
 		if m.withReplication && (from.Disputed() || len(from.ISR) < len(from.Replicas)) {
 			describeReplication(from, &to.UnknownTags)
 		}

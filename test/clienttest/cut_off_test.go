@@ -56,6 +56,51 @@ func TestEveryClientLeavesACutOffBroker(t *testing.T) {
 	}
 }
 
+// A producer without transactions never looks for a coordinator, so only its Produce and Metadata requests can move it.
+func TestEveryPlainProducerLeavesACutOffBroker(t *testing.T) {
+	const cut = 1
+	for _, c := range clients {
+		// The test above runs kafka-go's plain producer. The other two can run out of retries and report an error.
+		if c.name == "kafka-go" || c.name == "sarama" || c.name == "kafkajs" {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) {
+			requireClient(t, c.run)
+			t.Parallel()
+			var network peerproxy.Network
+			cluster := startProxiedCluster(t, &network)
+			admin := kadm.NewClient(committedReader(t, "none", cluster.Brokers()...))
+			_, err := admin.CreateTopic(t.Context(), 1, 3, nil, "words")
+			check(t, err)
+			leadEverything(t, admin, cut, 2, 3)
+			var environment []string
+			if strings.HasPrefix(c.name, "java") { // to get a producer id, it would connect to a random broker
+				environment = []string{"CLIENT_SETTINGS=enable.idempotence=false\nacks=all"}
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
+			send := startPipe(ctx, t, c, cluster.Brokers()[0], "words", environment...)
+			send("before")
+
+			began := time.Now()
+			network.Cut(func(from, to int32) bool { return from == cut || to == cut })
+			defer network.Cut(nil)
+			send("after")
+			t.Logf("acknowledged after %v", time.Since(began).Round(time.Second))
+			reader := committedReader(t, "words", cluster.Brokers()[1:]...)
+			var stored []string
+			for !slices.Contains(stored, "after") && ctx.Err() == nil {
+				for r := range reader.PollFetches(ctx).RecordsAll() {
+					stored = append(stored, string(r.Value))
+				}
+			}
+			if !slices.Equal(slices.Compact(stored), []string{"before", "after"}) {
+				t.Errorf("the other brokers have %q", stored)
+			}
+		})
+	}
+}
+
 // startProxiedCluster starts three nodes that reach each other through network.
 func startProxiedCluster(t *testing.T, network *peerproxy.Network) *devcluster.Cluster {
 	t.Cleanup(network.Wait)

@@ -41,20 +41,10 @@ func TestIdempotentProducerContinuesInARecreatedTopic(t *testing.T) {
 				check(err)
 				return string(output)
 			}
-			producer := exec.CommandContext(ctx, "./"+c.run[0], slices.Concat(c.run[1:], []string{"pipe", broker.Address, "orders"})...)
-			producer.Dir, producer.Stderr = *installed, t.Output()
-			input, err := producer.StdinPipe()
-			check(err)
-			output, err := producer.StdoutPipe()
-			check(err)
-			check(producer.Start())
-			t.Cleanup(func() { _ = producer.Wait() })
-			acknowledged := bufio.NewScanner(output)
+			send := startPipe(ctx, t, c, broker.Address, "orders")
 			for _, values := range []string{"a b c d e f g", "h i j k l m n", "o p q r s t u"} {
 				ringlog("topic", "create", "orders", "--partitions", "1", "--if-not-exists")
-				if fmt.Fprintln(input, values); !acknowledged.Scan() {
-					t.Fatalf("the producer failed to deliver %q", values)
-				}
+				send(values)
 				stored := ringlog("consume", "orders", "--until", "end")
 				if !slices.Equal(strings.Fields(stored), strings.Fields(values)) {
 					t.Fatalf("sent %q, stored %q", values, stored)
@@ -62,6 +52,26 @@ func TestIdempotentProducerContinuesInARecreatedTopic(t *testing.T) {
 				ringlog("topic", "delete", "orders", "--yes")
 			}
 		})
+	}
+}
+
+// startPipe runs a client's `pipe` command until ctx ends. send returns when the words of its line are acknowledged.
+func startPipe(ctx context.Context, t *testing.T, c client, address, topic string, environment ...string) (send func(line string)) {
+	producer := exec.CommandContext(ctx, "./"+c.run[0], slices.Concat(c.run[1:], []string{"pipe", address, topic})...)
+	producer.Dir, producer.Stderr = *installed, t.Output()
+	producer.Env = append(producer.Environ(), environment...)
+	input, err := producer.StdinPipe()
+	check(t, err)
+	output, err := producer.StdoutPipe()
+	check(t, err)
+	check(t, producer.Start())
+	t.Cleanup(func() { _ = producer.Wait() })
+	acknowledged := bufio.NewScanner(output)
+	return func(line string) {
+		t.Helper()
+		if fmt.Fprintln(input, line); !acknowledged.Scan() {
+			t.Fatalf("the producer failed to deliver %q", line)
+		}
 	}
 }
 
