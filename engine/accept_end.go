@@ -78,13 +78,16 @@ func (l *Log) extendUnsealed(j *job) error {
 // checkLastBatch quarantines the last batch if it is corrupt. Recovery does not read one that is in a sealed segment.
 func (l *Log) checkLastBatch(j *job) error {
 	end := l.next.offset
-	if l.usable() != nil || end <= l.start || l.flushed.offset < end || l.corruptRangeAt(end-1) != nil {
+	if l.usable() != nil || end <= l.start || l.flushed.offset < end {
 		return l.usable()
 	}
 	for _, d := range l.memory.corruptRanges { // runBelow skips them, and recall may not have quarantined them yet
 		if err := l.retry(j, func() error { return l.lookAgain(j, d) }); err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
 		}
+	}
+	if l.corruptRangeAt(end-1) != nil {
+		return nil
 	}
 	f := l.segments[l.segmentAt(end-1)]
 	_, reason, err := l.runBelow(j, f, end)

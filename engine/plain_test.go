@@ -221,3 +221,26 @@ func TestAcceptEndRemovesACorruptEndThatIsOnlyRemembered(t *testing.T) {
 	}
 	r.expect(all[:2], r.readAll(0))
 }
+
+// AcceptEnd narrows only what is quarantined. A range that came later could join the corrupt end, with its intact batches.
+func TestLastBatchCheckQuarantinesRememberedRangesBeforeACorruptEnd(t *testing.T) {
+	r, d := plainRig(t, 8<<10)
+	r.fill(12, 1000)
+	d = r.rest(d)
+	if err := d.Corrupt(r.path(segment.FileName(0, segment.LogSuffix)), 300, 0x04); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.read(0, 1<<20); !errors.Is(err, ErrCorrupt) {
+		t.Fatalf("the damaged batch: %v", err)
+	}
+	r.settle()
+	err := r.step.onLog(t.Context(), r.id, func(j *job, l *Log) error {
+		l.memory.corruptRanges, l.corruptRanges = l.corruptRangesFound(), nil
+		last := l.segments[l.segmentAt(l.next.offset-1)]
+		_ = l.noteCorruptRange(last, mark{offset: last.BaseOffset}, l.next, errRemembered)
+		return l.checkLastBatch(j)
+	})
+	if got := r.log.Quarantined(); err != nil || got[0].From != 0 {
+		t.Fatalf("quarantined %v: %v", got, err)
+	}
+}
