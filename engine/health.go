@@ -62,6 +62,7 @@ func (l *Log) recall() {
 		}
 		if l.memory.corruptRanges = nil; l.usable() == nil {
 			l.dropGuesses()
+			l.restate()
 		}
 		l.release(holdJob)
 	})

@@ -54,6 +54,42 @@ func TestDamageIsRememberedAndNotBelieved(t *testing.T) {
 	}
 }
 
+// Other replicas are removed when the leader counts no unreadable offsets, so the count must not begin at 0 after a restart.
+func TestRememberedDamageCountsUntilItIsRechecked(t *testing.T) {
+	r, d, all := restedRig(t, 60, scrubbing(1<<20))
+	base := r.log.segments[1].BaseOffset
+	flip := func() {
+		t.Helper()
+		if err := d.Corrupt(r.path(segment.FileName(base, segment.LogSuffix)), 300, 0x04); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flip()
+	if _, err := r.read(base, len(all[0])); !errors.Is(err, ErrCorrupt) {
+		t.Fatalf("the damaged batch: %v", err)
+	}
+	r.settle()
+	damaged := r.log.Quarantined()[0]
+	for _, want := range []int64{damaged.To - damaged.From, 0} {
+		r.close()
+		if want == 0 {
+			flip()
+		}
+		r.start()
+		var err error
+		if r.log, err = r.step.Open(t.Context(), LogSpec{ID: r.id, Config: r.config, Replica: new(aloneReplica), Replicated: true}); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.log.State().Unreadable; got != damaged.To-damaged.From || r.log.Quarantined() != nil {
+			t.Errorf("%d unreadable offsets before the recheck of %v, which has quarantined %v", got, damaged, r.log.Quarantined())
+		}
+		r.settle()
+		if got := r.log.State().Unreadable; got != want {
+			t.Errorf("%d unreadable offsets after the recheck, want %d", got, want)
+		}
+	}
+}
+
 // A broker that is restarted does not look at everything anew: the scrubber goes on where it was, and knows when that was.
 func TestScrubGoesOnAfterARestart(t *testing.T) {
 	r, d, _ := restedRig(t, 60, func(o *Options) { o.ScrubBytesPerSecond, o.ScrubInterval = 16<<10, time.Hour })

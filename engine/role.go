@@ -84,7 +84,7 @@ type LogState struct {
 	Err error
 	// Damage describes a range that is corrupt or repeatedly unreadable. The rest of the log still works.
 	Damage error
-	// Unreadable counts the offsets that are quarantined.
+	// Unreadable counts the offsets that are quarantined, or were before a restart and have not been checked again.
 	Unreadable int64
 	// NoSpace counts the appends that were rejected for lack of space.
 	NoSpace int64
@@ -226,6 +226,11 @@ func (l *Log) publishState() {
 		state.Damage = l.corruptRanges[0].err
 		for _, r := range l.Quarantined() {
 			state.Unreadable += r.To - r.From
+		}
+	}
+	for _, d := range l.memory.corruptRanges {
+		if from := max(d.From, l.start); from < d.To && l.corruptRangeAt(from) == nil {
+			state.Unreadable += d.To - from
 		}
 	}
 	if !slices.Equal(state.Epochs, l.epochs) {
