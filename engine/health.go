@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 
 	"ringlog/engine/segment"
@@ -10,7 +11,7 @@ import (
 // damaged nor when everything was last looked at.
 //
 // It is never believed. A damage that is remembered is looked at when the log is opened, by two small reads, and
-// fenced if it is still there; a file may have been brought back from a copy meanwhile. A wrong time moves the scrubber's next look, by
+// fenced if it is still there or cannot be read; a file may have been brought back from a copy meanwhile. A wrong time moves the scrubber's next look, by
 // half an interval at most.
 type storedHealth struct {
 	corruptRanges  []segment.Damage // of earlier lives, which nobody has looked at in this one
@@ -85,7 +86,13 @@ func (l *Log) lookAgain(j *job, d segment.Damage) error {
 	if from.offset < f.BaseOffset || from.offset >= to.offset || from.position < 0 || from.position >= to.position || to.offset > f.NextOffset || to.position > f.Bytes {
 		return nil // no such place
 	}
-	return j.within(l.viewOf(f), func() error { return l.recheck(j, f, from, to) })
+	return j.within(l.viewOf(f), func() error {
+		err := l.recheck(j, f, from, to)
+		if errors.Is(err, ErrUnreadable) && j.overtaken() == nil { // nothing shows that it is intact now
+			_ = l.noteCorruptRange(f, from, to, errRemembered)
+		}
+		return err
+	})
 }
 
 // recheck quarantines a range of f again, unless it is intact now.

@@ -2,9 +2,12 @@ package engine
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
 )
 
@@ -70,9 +73,9 @@ func TestRememberedDamageCountsUntilItIsRechecked(t *testing.T) {
 	}
 	r.settle()
 	damaged := r.log.Quarantined()[0]
-	for _, want := range []int64{damaged.To - damaged.From, 0} {
+	for _, recheck := range []string{"corrupt", "read error", "read error, but intact", "intact"} {
 		r.close()
-		if want == 0 {
+		if recheck == "read error, but intact" {
 			flip()
 		}
 		r.start()
@@ -83,9 +86,17 @@ func TestRememberedDamageCountsUntilItIsRechecked(t *testing.T) {
 		if got := r.log.State().Unreadable; got != damaged.To-damaged.From || r.log.Quarantined() != nil {
 			t.Errorf("%d unreadable offsets before the recheck of %v, which has quarantined %v", got, damaged, r.log.Quarantined())
 		}
+		if strings.HasPrefix(recheck, "read error") {
+			d.AddFault(crash.Fault{Kind: disk.Read, Path: r.path(segment.FileName(base, segment.LogSuffix)), Err: errInjected})
+		}
 		r.settle()
+		d.ClearFaults()
+		want := damaged.To - damaged.From
+		if recheck == "intact" {
+			want = 0
+		}
 		if got := r.log.State().Unreadable; got != want {
-			t.Errorf("%d unreadable offsets after the recheck, want %d", got, want)
+			t.Errorf("%s: %d unreadable offsets after the recheck, want %d", recheck, got, want)
 		}
 	}
 }
