@@ -9,7 +9,7 @@ package kafka
 // requests get their responses, and later ones are not executed.
 //
 // A disconnect alone may not move a producer of Java or kafka-python: it reconnects to retry its records, and then prefers that
-// connection for metadata too. After a rejected Produce, it is told that this broker's replicated partitions have no leader.
+// connection for metadata too. After a rejected Produce, it is told of no leader where this broker needs its followers.
 // Other clients are not, because kafkajs and sarama would spend their retries on asking this broker again.
 
 import (
@@ -210,7 +210,7 @@ func (t *cutOffTimer) expired(cutOff bool, key kmsg.Key, client *software, now t
 	return stuck && now >= t.closeAt && !t.working.Load()
 }
 
-// hidesLeadership reports whether a cut-off broker tells this connection that its replicated partitions have no leader.
+// hidesLeadership reports whether a cut-off broker tells this connection of no leader for the partitions that it rejects.
 // The consumers of these clients have their own connections, so they still read from the last running broker.
 func (t *cutOffTimer) hidesLeadership(client *software) bool {
 	return t.rejected.Load() && client != nil && (client.name == "apache-kafka-java" || client.name == "kafka-python")

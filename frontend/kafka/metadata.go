@@ -125,7 +125,7 @@ type metadataAnswer struct {
 	image *meta.Image
 	// withReplication says that the request has adminwire.DisputeTag.
 	withReplication bool
-	// cutOff reports no leader for the replicated partitions that this broker leads; see cut_off.go.
+	// cutOff reports no leader for the partitions that this broker leads with in-sync followers; see cut_off.go.
 	cutOff bool
 }
 

@@ -14,6 +14,7 @@
 //
 // ADDRESS is a comma-separated list of brokers.
 // For write and read, CLIENT_SETTINGS may hold TLS and SASL settings: properties for Java, else JSON.
+// The pipe command of Java takes producer settings from it.
 //
 // So every client has to read what every other client wrote. What only one family of
 // clients has, Kafka's command line tools and Kafka Streams among it, has tests of its own.
