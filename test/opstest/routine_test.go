@@ -12,7 +12,7 @@ import (
 )
 
 // overloadWarning matches what a busy machine can cause at any time.
-var overloadWarning = regexp.MustCompile(`slow|stall|silent|not responding|commits wait only for it|has not founded the cluster yet`)
+var overloadWarning = regexp.MustCompile(`slow|stall|silent|not responding|commits wait only for it`)
 
 // launchLate starts a node while the next command is running.
 func (s *site) launchLate(n *devcluster.Node, delay time.Duration, command func()) {
@@ -25,6 +25,12 @@ func (s *site) launchLate(n *devcluster.Node, delay time.Duration, command func(
 func TestRoutineProceduresNeedNoPauseAndLogNoWarning(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "ringlog.leader.silence.ms=0")
+	founding := map[int32]int64{} // the bytes logged so far: a node warns if a busy machine starts another one late
+	for _, n := range s.Nodes {
+		log, err := os.Stat(n.Log)
+		must(t, err)
+		founding[n.ID] = log.Size()
+	}
 	s.createTopic("orders", 8)
 	s.createTopic("old", 3)
 	s.fill("old", 10, 10)
@@ -46,7 +52,7 @@ func TestRoutineProceduresNeedNoPauseAndLogNoWarning(t *testing.T) {
 	for _, n := range append(s.Nodes, s.spare) {
 		log, err := os.ReadFile(n.Log)
 		must(t, err)
-		for line := range strings.Lines(string(log)) {
+		for line := range strings.Lines(string(log[founding[n.ID]:])) {
 			if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") && !overloadWarning.MatchString(line) {
 				t.Errorf("node %d: %s", n.ID, line)
 			}
