@@ -77,9 +77,6 @@ func startPipe(ctx context.Context, t *testing.T, c client, address, topic strin
 
 // These producers address a topic by id, so they may fail records for the old one.
 func TestGoProducersContinueInARecreatedTopic(t *testing.T) {
-	if *installed == "" {
-		t.Skip(noClients)
-	}
 	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
